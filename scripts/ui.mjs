@@ -24,9 +24,9 @@ export async function bundleWebUi() {
   mkdirSync(ASSETS, { recursive: true });
   const names = {
     SCRIPT: await bundleScript(),
-    STYLE: writeHashed('page.css', minifyCss(readSource('page.css'))),
+    STYLE: writeHashed('styles.css', minifyCss(readSource('styles.css'))),
     ICON: writeHashed('icon.svg', readSource('icon.svg')),
-    ALARM: writeHashed('alarm.svg', readSource('alarm.svg')),
+    ALERT_ICON: writeHashed('icon-alert.svg', readSource('icon-alert.svg')),
   };
   const document = readSource('index.html').replace(/\{(\w+)\}/g, (_, name) => names[name]);
   writeFileSync(join(UI_OUT_DIR, 'index.html'), document);

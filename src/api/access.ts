@@ -31,11 +31,11 @@ export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access']> = {
   ),
   SetRule: {
     toRequest: (message, frame) => {
-      const { allowDeregistrations: losses, allowUnauthenticatedPeers: strangersAsMembers } =
+      const { allowDeregistrations: losses, allowUnauthenticatedPeers: unauthenticatedPeers } =
         message;
       return toRuleChangeRequest(
         toSetRuleCommand(message),
-        { losses, unauthenticatedPeers: strangersAsMembers },
+        { losses, unauthenticatedPeers },
         frame,
       );
     },
@@ -103,7 +103,7 @@ function toRemoveRuleCommand(
   if (ruleKind === undefined) return unknownKindError(message.kind);
   return {
     kind: 'removeRule',
-    what: ruleKind,
+    ruleKind,
     name: message.name,
     actor: message.actor,
     reason: message.reason,
@@ -141,14 +141,14 @@ function parseRule(message: wire.AccessRule | undefined): Rule | RollcallError {
   }
 }
 
-function parsePreviousToken({ previousExpiresAt }: wire.AccessRule): Pick<TokenRule, 'former'> {
-  return previousExpiresAt === 0 ? {} : { former: { hash: '', expiresAt: previousExpiresAt } };
+function parsePreviousToken({ previousExpiresAt }: wire.AccessRule): Pick<TokenRule, 'previous'> {
+  return previousExpiresAt === 0 ? {} : { previous: { hash: '', expiresAt: previousExpiresAt } };
 }
 
 function toRuleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
   if (rule.kind !== 'token') return { name, ...rule };
-  const { former, resetRevision: _, ...token } = rule;
-  return { name, ...token, previousExpiresAt: former?.expiresAt ?? 0 };
+  const { previous, resetRevision: _, ...token } = rule;
+  return { name, ...token, previousExpiresAt: previous?.expiresAt ?? 0 };
 }
 
 function unknownKindError(kind: string): RollcallError {

@@ -38,11 +38,14 @@ export async function getCallStats(
     request: { service: name, minutes, localOnly: true },
   } as const;
   const fanOutTimeoutMs = Math.min(FAN_OUT_MS_MAX, timeoutMs / 2 || FAN_OUT_MS_MAX);
-  const { responses, silent } = await fanOutToMembers(service, fanOutRequest, {
+  const { responses, unreachableMembers } = await fanOutToMembers(service, fanOutRequest, {
     principal,
     timeoutMs: fanOutTimeoutMs,
   });
-  return toCallsResponse(mergeCallPages([page, ...responses.map(fromCallsResponse)]), silent);
+  return toCallsResponse(
+    mergeCallPages([page, ...responses.map(fromCallsResponse)]),
+    unreachableMembers,
+  );
 }
 
 function fromCallsResponse(response: wire.CallsResponse): CallStatsResponse {

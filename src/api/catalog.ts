@@ -7,6 +7,7 @@ import { decodeInstances } from '../catalog/filter.js';
 import { validateBody } from '../codec/command.js';
 import { buildInstance } from '../codec/instance.js';
 import { encodeSettings, validateSettings } from '../codec/settings.js';
+import { toValidationError } from '../codec/validation-error.js';
 import type * as wire from '../gen/index.js';
 import { ANY_VERSION, type SetSettings } from '../model/command.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
@@ -280,10 +281,7 @@ function toSetSettingsCommand(message: wire.SetServiceRequest): SetSettings | Ro
   const { service, version = ANY_VERSION, actor, reason } = message;
   const settings = parseSettings(message.settings);
   const validationError = validateSettings(settings);
-  if (validationError !== undefined) {
-    const code = validationError.startsWith('too large') ? 'TOO_LARGE' : 'INVALID_ARGUMENT';
-    return new RollcallError(code, validationError);
-  }
+  if (validationError !== undefined) return toValidationError(validationError);
   const data = encodeSettings(settings);
   return { kind: 'setSettings', service, data, version, actor, reason };
 }

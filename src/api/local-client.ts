@@ -165,10 +165,10 @@ export class LocalClient implements CallSink {
           `the session has ended: ${delivery.cause}`,
         );
         return this.#rejectAll(this.#touches, this.#sessionError);
-      case 'dismissed':
-        return this.fail(new RollcallError('DENIED', delivery.why));
+      case 'evicted':
+        return this.fail(new RollcallError('DENIED', delivery.reason));
       case 'outcome':
-      case 'answer':
+      case 'queryResult':
       case 'failure':
         return this.#settle(this.#pending, delivery.id, delivery);
       default:

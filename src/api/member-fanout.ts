@@ -21,7 +21,7 @@ export type ResponseOf<MethodName extends ClusterMethod> =
 export interface FanOutResult<Response> {
   readonly responses: readonly Response[];
   /** Names of the members that did not respond successfully. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
 }
 
 export type Principal = Pick<AttachOptions, 'identities' | 'namespace'>;
@@ -51,7 +51,7 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
   const self = service.status().self.name;
   const members = service.members().filter(({ status }) => status.name !== self);
   const encoded = method.requestSerialize(request);
-  const silent: string[] = [];
+  const unreachableMembers: string[] = [];
   const responses = await Promise.all(
     members.map(async ({ status: { name: member } }) => {
       const forwardRequest = { member, method: name, request: encoded };
@@ -67,12 +67,12 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
         if (error !== undefined) throw fromErrorDetail(error);
         return [method.responseDeserialize(Buffer.from(response!))];
       } catch {
-        silent.push(member);
+        unreachableMembers.push(member);
         return [];
       }
     }),
   );
-  return { responses: responses.flat(), silent: silent.sort() };
+  return { responses: responses.flat(), unreachableMembers: unreachableMembers.sort() };
 }
 
 /**

@@ -192,8 +192,8 @@ function getStatus(
     // Many fields have the same name in the response message.
     ...status,
     ...self,
-    clusterId: status.history.lineage,
-    generation: status.history.generation,
+    clusterId: status.clusterEpoch.clusterId,
+    generation: status.clusterEpoch.generation,
     memberId: self.id,
     leader: status.leader ?? '',
     uptimeMs: Math.round(status.uptimeMs),
@@ -294,7 +294,7 @@ function toEventMessage(
 }
 
 function toBulkChangeMessage(
-  { type: movement, commonAttributes, isPartial: partial, ...rest }: BulkChangeEvent,
+  { type: kind, commonAttributes, isPartial: partial, ...rest }: BulkChangeEvent,
   getMemberName: (member: string) => string,
 ): Outgoing<wire.BulkChangeEvent> {
   const { until, revision, count, names, sample } = rest;
@@ -302,7 +302,7 @@ function toBulkChangeMessage(
     return share.name === 'member' ? { ...share, value: getMemberName(share.value) } : share;
   });
   return {
-    kind: movement,
+    kind,
     until,
     revision,
     count,

@@ -128,7 +128,7 @@ export function readOperation<Type extends QueryResult['type'], Message extends 
     toResponse: (delivery, message: Message, service) => {
       const response =
         validatePageCursor(getPageCursor(message), delivery) ??
-        toResponse(expectAnswer(delivery, type), message, service);
+        toResponse(expectQueryResult(delivery, type), message, service);
       if (response instanceof RollcallError) return response;
       return Object.assign(response as object, {
         revision: delivery.revision,
@@ -185,7 +185,7 @@ function validatePageCursor(
 export type FailureDelivery = Delivery & { readonly type: 'failure' };
 
 /** A delivery that carries a successful result: neither a failure nor a rejection. */
-export type SuccessDelivery = Delivery & { readonly type: 'outcome' | 'answer' };
+export type SuccessDelivery = Delivery & { readonly type: 'outcome' | 'queryResult' };
 
 export function expectOutcome<Type extends Outcome['type']>(
   delivery: SuccessDelivery,
@@ -196,13 +196,13 @@ export function expectOutcome<Type extends Outcome['type']>(
   return delivery.outcome as Outcome & { readonly type: Type };
 }
 
-export function expectAnswer<Type extends QueryResult['type']>(
+export function expectQueryResult<Type extends QueryResult['type']>(
   delivery: SuccessDelivery,
   type: Type,
 ): QueryResult & { readonly type: Type } {
-  assert(delivery.type === 'answer', 'the delivery for a read must be a query result');
-  assert(delivery.answer.type === type, `expected a query result of type ${type}`);
-  return delivery.answer as QueryResult & { readonly type: Type };
+  assert(delivery.type === 'queryResult', 'the delivery for a read must be a query result');
+  assert(delivery.result.type === type, `expected a query result of type ${type}`);
+  return delivery.result as QueryResult & { readonly type: Type };
 }
 
 /** The error of a rejected request and, for a transaction, the position of the part that failed. */
@@ -228,11 +228,11 @@ export function getRejection(delivery: Delivery): Rejection | undefined {
       if (outcome.type !== 'refused') return undefined;
       return { error: toRejectionError(outcome), position: outcome.position };
     }
-    case 'answer':
-      if (delivery.answer.type !== 'denied') return undefined;
-      return { error: createDeniedError(delivery.answer.what), position: 0 };
-    case 'dismissed':
-      return { error: new RollcallError('DENIED', delivery.why), position: 0 };
+    case 'queryResult':
+      if (delivery.result.type !== 'denied') return undefined;
+      return { error: createDeniedError(delivery.result.subject), position: 0 };
+    case 'evicted':
+      return { error: new RollcallError('DENIED', delivery.reason), position: 0 };
     default:
       return undefined;
   }

@@ -25,7 +25,12 @@ import type { Query } from '../server/query.js';
 import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
 import type { Principal, RequestContext } from './member-fanout.js';
-import { type CallerInfo, expectAnswer, expectOutcome, toRejectionError } from './operation.js';
+import {
+  type CallerInfo,
+  expectOutcome,
+  expectQueryResult,
+  toRejectionError,
+} from './operation.js';
 import { resolveClientAddress, toInstanceSpec, toRegisterCommand } from './registration.js';
 import {
   deriveSessionName,
@@ -276,10 +281,10 @@ export class TtlRegistrations {
     return (
       registered ??
       withLocalClient(this.#context, caller, async (client) => {
-        const { secretHash, ttlMs: timeoutMsWanted, label } = config;
+        const { secretHash, ttlMs: requestedTimeoutMs, label } = config;
         const sessionOptions = {
           secretHash,
-          requestedTimeoutMs: timeoutMsWanted,
+          requestedTimeoutMs,
           graceMs: 0,
           label,
         };
@@ -349,7 +354,7 @@ async function assertAcceptable(
 ): Promise<void> {
   const body = toRegisterCommand(spec, { isStatic: false, takeover });
   const response = await readLinearizable(client, { type: 'previewRegister', body, time });
-  const { preview } = expectAnswer(response, 'registration');
+  const { preview } = expectQueryResult(response, 'registration');
   if (preview.type === 'refused' && preview.code !== 'DENIED') throw toRejectionError(preview);
 }
 
@@ -387,7 +392,7 @@ function isUnchanged(
 
 async function readRegistration(client: LocalClient, { service, id }: RegistrationTarget) {
   const response = await readLinearizable(client, { type: 'ttlClaim', service, id });
-  const { claim } = expectAnswer(response, 'ttlClaim');
+  const { claim } = expectQueryResult(response, 'ttlClaim');
   const instance = claim && decodeInstance(claim.node);
   const existing: TtlRegistration | undefined = instance && { ...claim, instance };
   return { existing, revision: response.revision };

@@ -30,7 +30,7 @@ export interface ScheduleOptions extends BackupPlan {
    */
   readonly member: string;
   readonly cluster: string;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly takeBackup: () => AsyncIterable<Uint8Array>;
   readonly logger: Logger;
 }
@@ -56,7 +56,7 @@ const FILE_SUFFIX_PATTERN =
 interface BackupFileInfo {
   readonly file: string;
   readonly timeMs: number;
-  readonly state: 'whole' | 'unfinished';
+  readonly state: 'complete' | 'unfinished';
 }
 
 export class BackupSchedule {
@@ -67,8 +67,8 @@ export class BackupSchedule {
   #latestAtMs = performance.now();
 
   constructor(options: ScheduleOptions) {
-    const { cluster, history, member } = options;
-    const hash = createHash('sha256').update(formatEpochToken(history)).digest('hex');
+    const { cluster, clusterEpoch, member } = options;
+    const hash = createHash('sha256').update(formatEpochToken(clusterEpoch)).digest('hex');
     this.#options = options;
     this.#filePrefix = `${cluster}-${hash.slice(0, EPOCH_HASH_DIGITS)}-${member}-`;
   }
@@ -110,7 +110,7 @@ export class BackupSchedule {
   async #getFirstDueTime(): Promise<number> {
     const nowMs = Date.now();
     // Ignore directory errors here. They are reported when the backup is attempted.
-    const backups = await this.#listBackups('whole').catch(() => []);
+    const backups = await this.#listBackups('complete').catch(() => []);
     const latest = backups.findLast(({ timeMs }) => timeMs <= nowMs);
     if (latest === undefined) return performance.now();
     this.#latestAtMs = performance.now() - (nowMs - latest.timeMs);
@@ -122,7 +122,7 @@ export class BackupSchedule {
     await makeDirectory(dir, PRIVATE_DIR_MODE);
     // Delete partial files left by a process that was killed during a backup.
     for (const { file } of await this.#listBackups('unfinished')) await rm(join(dir, file));
-    const existingBackups = await this.#listBackups('whole');
+    const existingBackups = await this.#listBackups('complete');
     const name = this.#chooseFileName(Date.now(), existingBackups);
     const file = join(dir, name);
     const bytes = await writeBackup(file, iterateUntilAborted(signal, takeBackup()));
@@ -184,7 +184,7 @@ function parseBackupFileName(file: string, suffix: string): BackupFileInfo | und
     FILE_SUFFIX_PATTERN.exec(suffix) ?? [];
   if (year === undefined) return undefined;
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
-  return { file, timeMs, state: unfinished === undefined ? 'whole' : 'unfinished' };
+  return { file, timeMs, state: unfinished === undefined ? 'complete' : 'unfinished' };
 }
 
 async function sleepUntil(atMs: number, signal: AbortSignal): Promise<void> {

@@ -1,12 +1,12 @@
 /**
- * Whose revisions are whose, by the names of their histories: pure. An empty name means that the epoch is not
- * known yet, and matches every epoch.
+ * Compares epoch tokens to decide whether two revisions are comparable. Pure. An empty token means
+ * that the epoch is not known yet, and matches every epoch.
  */
 import { parseEpochToken } from '../model/cluster-epoch.js';
 
 /** Returns the cluster ID in an epoch token. It stays the same across disaster recoveries. */
 export function getClusterId(epochToken = ''): string {
-  return parseEpochToken(epochToken)?.lineage ?? '';
+  return parseEpochToken(epochToken)?.clusterId ?? '';
 }
 
 /**

@@ -277,8 +277,8 @@ export function decodeBaseline(text: string): Baseline {
   };
   const [identities, shared, ...entries] = text.split(' ');
   const byIdentity = entries.map((entry) => {
-    const [who, summary] = entry.split(':');
-    return { identityHash: Number(who), ...decode(summary!) };
+    const [identityHash, summary] = entry.split(':');
+    return { identityHash: Number(identityHash), ...decode(summary!) };
   });
   return { shared: decode(shared!), byIdentity, identities: Number(identities) };
 }

@@ -10,7 +10,7 @@ interface SnapshotHeader {
   readonly revision: Revision;
   readonly resync: boolean;
   /** True if the snapshot is a resync because the subscriber came from another cluster epoch. */
-  readonly isForeign: boolean;
+  readonly isEpochChanged: boolean;
 }
 
 export interface SnapshotPart extends SnapshotHeader {
@@ -50,7 +50,13 @@ export class SnapshotAssembler {
   }
 
   /** Adds a chunk. Returns the complete snapshot if it was the last one. */
-  add({ nodes, complete, revision, resync, isForeign }: SnapshotPart): ServiceSnapshot | undefined {
+  add({
+    nodes,
+    complete,
+    revision,
+    resync,
+    isEpochChanged,
+  }: SnapshotPart): ServiceSnapshot | undefined {
     for (const node of nodes) this.#nodes.set(node.path, node);
     if (!complete) return undefined;
     const instances: TreeNode[] = [];
@@ -68,7 +74,7 @@ export class SnapshotAssembler {
     }
     instances.sort(compareNodesByCreation);
     const service = this.#nodes.get(this.#path);
-    return { instances, service, services, childrenRevision, revision, resync, isForeign };
+    return { instances, service, services, childrenRevision, revision, resync, isEpochChanged };
   }
 
   merge({ events }: EventBatch): void {

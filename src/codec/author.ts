@@ -52,10 +52,10 @@ function pickPrimaryIdentity(identities: readonly string[]): string {
 }
 
 function buildAuthor({ actor, reason }: ChangeAuthor, primaryIdentity: string): EncodedAuthor {
-  const signed =
+  const qualifiedActor =
     primaryIdentity === '' ? actor : formatActor(actor, [stripPasswordDigest(primaryIdentity)]);
   const author = {
-    actor: (actor === '' ? signed.replace(/^as /, '') : signed)
+    actor: (actor === '' ? qualifiedActor.replace(/^as /, '') : qualifiedActor)
       .slice(0, AUTHOR_CHARACTERS_MAX)
       .toWellFormed(),
     reason,

@@ -93,7 +93,7 @@ const BREAKER_RANGES = {
  * `own` have no prefix.
  */
 export const SETTING_RANGES = {
-  own: {
+  root: {
     overprovisioning: [140, 100, 1_000],
     slowStartMs: [0, 0, MS_MAX],
     panicPercent: [0, 0, PERCENT_MAX],
@@ -131,12 +131,12 @@ type FieldValidator = (value: string) => string | undefined;
 const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
   ...Object.entries(SETTING_RANGES).flatMap(([group, ranges]) =>
     Object.entries(ranges).map(([name, range]): [string, FieldValidator] => [
-      group === 'own' ? name : `${group}.${name}`,
+      group === 'root' ? name : `${group}.${name}`,
       createRangeValidator(range),
     ]),
   ),
   ...Object.keys(SETTING_RANGES)
-    .filter((group) => group !== 'own')
+    .filter((group) => group !== 'root')
     .map((group): [string, FieldValidator] => [group, validateOnOff]),
   [
     'boundedLoad',

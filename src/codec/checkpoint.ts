@@ -48,7 +48,7 @@ export function decodeRows(bytes: Uint8Array): CheckpointRow[] | undefined {
 export interface BackupHeader {
   /** The configured cluster name. */
   readonly cluster: string;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** The name of the member that produced the backup. */
   readonly member: string;
   /** When the backup was taken, in Unix milliseconds by that member's clock. */
@@ -59,8 +59,8 @@ export interface BackupHeader {
 const TEXT = text(PEER_TEXT_BYTES_MAX);
 const BACKUP_HEADER_SCHEMA = structCodec<BackupHeader>({
   cluster: TEXT,
-  history: {
-    write: (writer, history) => writer.text(formatEpochToken(history)),
+  clusterEpoch: {
+    write: (writer, clusterEpoch) => writer.text(formatEpochToken(clusterEpoch)),
     read: (reader) => parseEpochToken(reader.text(256)) ?? reader.fail('invalid cluster epoch'),
   },
   member: TEXT,

@@ -124,12 +124,12 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   raiseVersion: { version: COUNT },
   upgrade: { version: COUNT, isAuto: FLAG, actor: TEXT, reason: TEXT },
   setRule: { name: RULE_NAME, rule: RULE, actor: TEXT, reason: TEXT },
-  removeRule: { what: field.oneOf(...RULE_KINDS), name: TEXT, actor: TEXT, reason: TEXT },
+  removeRule: { ruleKind: field.oneOf(...RULE_KINDS), name: TEXT, actor: TEXT, reason: TEXT },
   createNamespace: { name: field.NAMESPACE, actor: TEXT, reason: TEXT },
   removeNamespace: { name: field.NAMESPACE, recursive: FLAG, actor: TEXT, reason: TEXT },
   refuse: {
     bodyHash: COUNT,
-    refusal: {
+    rejection: {
       write: REJECTION_SCHEMA.write,
       read: (reader) => ({ type: 'refused', ...REJECTION_SCHEMA.read(reader) }),
     },

@@ -21,7 +21,7 @@ import type {
   Transact,
   TransactOperation,
 } from '../model/command.js';
-import { RollcallError } from '../model/errors.js';
+import type { RollcallError } from '../model/errors.js';
 import { asMemberId, asSessionId, type MemberId } from '../model/ids.js';
 import {
   CREATE_COUNT_MAX,
@@ -44,6 +44,7 @@ import {
   validateVersion,
 } from './fields.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
+import { formatTooLarge, toValidationError } from './validation-error.js';
 
 /** Flag in the command kind byte: the envelope ends with a namespace. */
 const HAS_NAMESPACE_FLAG = 0x80;
@@ -284,8 +285,7 @@ export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
 export function validateBody(body: CommandBody): RollcallError | undefined {
   const validationError = findBodyError(body);
   if (validationError === undefined) return undefined;
-  const tooLarge = validationError.startsWith('too large');
-  return new RollcallError(tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT', validationError);
+  return toValidationError(validationError);
 }
 
 /**
@@ -368,7 +368,7 @@ function validateAdvanceCounters({
 }
 
 function formatTooManyError(itemName: string, { length }: readonly unknown[]): string {
-  return `too large: ${length} ${itemName}, ${TRANSACTION_OPERATIONS_MAX} is the limit`;
+  return formatTooLarge(`${length} ${itemName}, ${TRANSACTION_OPERATIONS_MAX} is the limit`);
 }
 
 function validateGuard(guard: Guard): string | undefined {

@@ -25,6 +25,7 @@ import { validateName, validatePath } from '../model/path.js';
 import { readAuditInfo, readIdentities, writeAuditInfo } from './author.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readAcl, writeAcl } from './operation.js';
+import { formatTooLarge } from './validation-error.js';
 
 export interface Field<Value> {
   readonly write: (writer: ByteWriter, value: Value) => void;
@@ -181,7 +182,7 @@ export function oneOf<Value extends string>(...values: readonly Value[]): Field<
 
 export function validateAcl(acl: readonly AclEntry[]): string | undefined {
   if (acl.length > ACL_ENTRIES_MAX)
-    return `too large: ACL has ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`;
+    return formatTooLarge(`ACL has ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`);
   for (const { scheme, id, permissions } of acl) {
     const validationError = validateText('scheme', scheme) ?? validateText('id', id);
     if (validationError !== undefined) return validationError;
@@ -210,7 +211,7 @@ export function validateCount(name: string, value: number): string | undefined {
 }
 
 export function validateSize(name: string, size: number, max: number): string | undefined {
-  return size > max ? `too large: ${name} has ${size} bytes, ${max} is the limit` : undefined;
+  return size > max ? formatTooLarge(`${name} has ${size} bytes, ${max} is the limit`) : undefined;
 }
 
 /**
@@ -229,7 +230,7 @@ export function validateText(
   bytesMax = TEXT_BYTES_MAX,
 ): string | undefined {
   return value.length * 3 > bytesMax && utf8Length(value) > bytesMax
-    ? `too large: ${name} has more than ${bytesMax} bytes`
+    ? formatTooLarge(`${name} has more than ${bytesMax} bytes`)
     : undefined;
 }
 

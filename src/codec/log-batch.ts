@@ -117,19 +117,19 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration | undefine
 }
 
 function writeConfiguration(configuration: Configuration, writer: ByteWriter): void {
-  const { unread } = configuration;
-  if (unread !== undefined) {
-    writer.varint(MEMBERS_MAX + unread.version);
-    writer.block(unread.bytes);
+  const { undecoded } = configuration;
+  if (undecoded !== undefined) {
+    writer.varint(MEMBERS_MAX + undecoded.version);
+    writer.block(undecoded.bytes);
     return;
   }
-  const { voters, learners, removed = [], barred = [], target = 0, act } = configuration;
+  const { voters, learners, removed = [], barred = [], target = 0, change } = configuration;
   writeMembers(voters, writer);
   writeMembers(learners, writer);
   writer.texts(removed);
   writer.texts(barred);
   writer.varint(target);
-  MEMBERSHIP_CHANGE.write(writer, act);
+  MEMBERSHIP_CHANGE.write(writer, change);
 }
 
 /**
@@ -147,14 +147,14 @@ function readConfiguration(reader: ByteReader): Configuration {
   const removed = reader.texts(MEMBER_TEXT_BYTES_MAX).map(asMemberId);
   const barred = reader.texts(MEMBER_TEXT_BYTES_MAX);
   const target = reader.varint();
-  const act = MEMBERSHIP_CHANGE.read(reader);
+  const change = MEMBERSHIP_CHANGE.read(reader);
   return {
     voters,
     learners,
     ...(removed.length > 0 && { removed }),
     ...(barred.length > 0 && { barred }),
     ...(target > 0 && { target }),
-    ...(act && { act }),
+    ...(change && { change }),
   };
 }
 
@@ -165,7 +165,7 @@ function writeMembers(members: readonly ConfiguredMember[], writer: ByteWriter):
 
 function readNewerConfiguration(version: number, reader: ByteReader): Configuration {
   if (version <= MAX_SUPPORTED_VERSION || version > VERSION_MAX) reader.fail('too many members');
-  return { voters: [], learners: [], unread: { version, bytes: reader.block().slice() } };
+  return { voters: [], learners: [], undecoded: { version, bytes: reader.block().slice() } };
 }
 
 function readMembers(count: number, reader: ByteReader): ConfiguredMember[] {

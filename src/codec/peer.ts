@@ -35,13 +35,13 @@ export const PEER_PROTOCOL_VERSION = 6;
 
 export function encodeHello(hello: PeerHello): Uint8Array {
   const writer = new ByteWriter(128);
-  const { history, memberId, name, protocolVersion, remembered } = hello;
-  writer.text(history?.lineage ?? '');
+  const { clusterEpoch, memberId, name, protocolVersion, remembered } = hello;
+  writer.text(clusterEpoch?.clusterId ?? '');
   writer.text(memberId);
   writer.text(name);
   writer.varint(protocolVersion);
-  writer.varint(history?.generation ?? 1);
-  writer.text(history?.mark ?? '');
+  writer.varint(clusterEpoch?.generation ?? 1);
+  writer.text(clusterEpoch?.nonce ?? '');
   writer.text(hello.proof);
   writer.varint(remembered?.term ?? NO_TERM);
   writer.varint(remembered?.index ?? NO_INDEX);
@@ -56,11 +56,11 @@ export function decodeHello(bytes: Uint8Array): PeerHello | undefined {
 }
 
 function readHello(reader: ByteReader): PeerHello {
-  const lineage = TEXT.read(reader);
+  const clusterId = TEXT.read(reader);
   const memberId = asMemberId(TEXT.read(reader));
   if (memberId === '') reader.fail('hello without a member id');
   const senderFields = { memberId, name: TEXT.read(reader), protocolVersion: reader.varint() };
-  const history = readClusterEpoch(reader, lineage);
+  const clusterEpoch = readClusterEpoch(reader, clusterId);
   const proof = TEXT.read(reader);
   const remembered = readRememberedProgress(reader);
   const cluster = reader.remaining > 0 ? TEXT.read(reader) : undefined;
@@ -69,7 +69,7 @@ function readHello(reader: ByteReader): PeerHello {
     ...(remembered && { remembered }),
     ...(cluster !== undefined && { cluster }),
   };
-  return { history, ...senderFields, proof, ...optionalFields };
+  return { clusterEpoch, ...senderFields, proof, ...optionalFields };
 }
 
 function readRememberedProgress(reader: ByteReader): RememberedProgress | undefined {
@@ -78,12 +78,13 @@ function readRememberedProgress(reader: ByteReader): RememberedProgress | undefi
   return remembered.term === NO_TERM && remembered.index === NO_INDEX ? undefined : remembered;
 }
 
-function readClusterEpoch(reader: ByteReader, lineage: string): ClusterEpoch | undefined {
+function readClusterEpoch(reader: ByteReader, clusterId: string): ClusterEpoch | undefined {
   const generation = reader.varint();
-  const mark = TEXT.read(reader);
-  if (lineage === '') return undefined;
+  const nonce = TEXT.read(reader);
+  if (clusterId === '') return undefined;
   return (
-    epochFromParts(lineage, generation, mark) ?? reader.fail('hello has an invalid cluster epoch')
+    epochFromParts(clusterId, generation, nonce) ??
+    reader.fail('hello has an invalid cluster epoch')
   );
 }
 
@@ -275,10 +276,10 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     number: COUNT,
     request: { write: (writer, request) => encodeRequest(request, writer), read: readRequest },
   },
-  membershipAnswer: {
+  membershipResponse: {
     number: COUNT,
-    answer: {
-      write: (writer, answer) => encodeMembershipResponse(answer, writer),
+    response: {
+      write: (writer, response) => encodeMembershipResponse(response, writer),
       read: readMembershipResponse,
     },
   },

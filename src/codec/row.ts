@@ -81,7 +81,7 @@ export interface SessionRow {
   readonly label: string;
   readonly openedTime: number;
   /** The quota key of the client that opened the session. */
-  readonly holder: string;
+  readonly quotaKey: string;
   /** The member that the session last attached to. */
   readonly member: MemberId;
   /** The session's namespace. Empty for the default namespace. */
@@ -294,7 +294,7 @@ export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: Byte
   writer.varint(row.openedTime);
   writeMemberId(row.member, writer);
   writer.text(row.namespace);
-  writer.text(row.holder);
+  writer.text(row.quotaKey);
   writer.texts(row.identities);
 }
 
@@ -320,7 +320,7 @@ function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
     openedTime: value.varint(),
     member: readMemberId(value),
     namespace: readNamespace(value),
-    holder: value.text(TEXT_BYTES_MAX),
+    quotaKey: value.text(TEXT_BYTES_MAX),
     identities: readIdentities(value),
     window: readWindow(value),
   };

@@ -28,6 +28,7 @@ import {
 import { parseGrant } from './grant.js';
 import { validateIssuer } from './issuer.js';
 import { listOf, structCodec, taggedUnionCodec } from './struct.js';
+import { formatTooLarge } from './validation-error.js';
 
 /** Matches a ZooKeeper digest identity: a user name and a Base64 password hash. */
 const DIGEST_IDENTITY_PATTERN = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;
@@ -49,15 +50,15 @@ const HAS_RESET = 4;
  */
 const TOKEN: Field<TokenRule> = {
   write: (writer, token) => {
-    const { roles, former, ttlMs, resetRevision } = token;
+    const { roles, previous, ttlMs, resetRevision } = token;
     TEXTS.write(writer, roles);
     SECRET.write(writer, token);
     writer.u8(
-      (former === undefined ? 0 : HAS_PREVIOUS_SECRET) |
+      (previous === undefined ? 0 : HAS_PREVIOUS_SECRET) |
         (ttlMs === undefined ? 0 : HAS_TTL) |
         (resetRevision === undefined ? 0 : HAS_RESET),
     );
-    if (former !== undefined) SECRET.write(writer, former);
+    if (previous !== undefined) SECRET.write(writer, previous);
     if (ttlMs !== undefined) COUNT.write(writer, ttlMs);
     if (resetRevision !== undefined) COUNT.write(writer, resetRevision);
   },
@@ -67,7 +68,7 @@ const TOKEN: Field<TokenRule> = {
     if (flags > (HAS_PREVIOUS_SECRET | HAS_TTL | HAS_RESET)) reader.fail('unknown token flags');
     return {
       ...token,
-      ...((flags & HAS_PREVIOUS_SECRET) !== 0 && { former: SECRET.read(reader) }),
+      ...((flags & HAS_PREVIOUS_SECRET) !== 0 && { previous: SECRET.read(reader) }),
       ...((flags & HAS_TTL) !== 0 && { ttlMs: COUNT.read(reader) }),
       ...((flags & HAS_RESET) !== 0 && { resetRevision: COUNT.read(reader) }),
     };
@@ -165,22 +166,22 @@ function validateServiceRole(role: string): string | undefined {
   return `the role "${role}" must name one service, without * or spaces, as in service:web`;
 }
 
-function validateToken({ hash, expiresAt, ttlMs, former }: TokenRule): string | undefined {
+function validateToken({ hash, expiresAt, ttlMs, previous }: TokenRule): string | undefined {
   if (!SHA256_HEX_PATTERN.test(hash))
     return 'the token hash must be a SHA-256 hash of 64 hex digits';
-  if (former !== undefined && former.hash !== '')
+  if (previous !== undefined && previous.hash !== '')
     return 'a token must not specify the hash of its previous secret: the cluster fills it in';
   return (
     validateCount('the token expiry time', expiresAt) ??
     validateCount('the token TTL', ttlMs ?? 0) ??
-    validateCount('the expiry time of the previous token secret', former?.expiresAt ?? 0)
+    validateCount('the expiry time of the previous token secret', previous?.expiresAt ?? 0)
   );
 }
 
 function validateListSize(itemName: string, { length }: readonly string[]): string | undefined {
   if (length === 0) return `a rule without ${itemName} allows nothing: remove it instead`;
   if (length <= RULE_TEXTS_MAX) return undefined;
-  return `too large: ${length} ${itemName}, ${RULE_TEXTS_MAX} is the limit`;
+  return formatTooLarge(`${length} ${itemName}, ${RULE_TEXTS_MAX} is the limit`);
 }
 
 function isDefined(value: string | undefined): value is string {

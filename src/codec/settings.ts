@@ -16,6 +16,7 @@ import {
   validateSettingsField,
 } from './balancing-fields.js';
 import { asString, parseObject, parseRecord } from './json.js';
+import { formatTooLarge } from './validation-error.js';
 
 const PERCENT_MAX = 100;
 const UTF8_ENCODER = new TextEncoder();
@@ -58,7 +59,7 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
     return `a traffic split requires the fields ${SPLIT_FIELD_NAMES.join(', ')}; missing: ${missing.join(', ')}`;
   const keys = Object.keys(fields);
   if (keys.length > SETTINGS_FIELDS_MAX)
-    return `too large: more than ${SETTINGS_FIELDS_MAX} fields`;
+    return formatTooLarge(`more than ${SETTINGS_FIELDS_MAX} fields`);
   for (const key of keys) {
     if (key === '' || key === '__proto__') return `"${key}" is not a valid field name`;
     if (byteLength(key) > TEXT_BYTES_MAX) return `a field name exceeds ${TEXT_BYTES_MAX} bytes`;
@@ -66,7 +67,9 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
     if (fieldError !== undefined) return fieldError;
   }
   const isTooLarge = encodeSettings(settings).length > SETTINGS_BYTES_MAX;
-  return isTooLarge ? `too large: settings exceed ${SETTINGS_BYTES_MAX} bytes as JSON` : undefined;
+  return isTooLarge
+    ? formatTooLarge(`settings exceed ${SETTINGS_BYTES_MAX} bytes as JSON`)
+    : undefined;
 }
 
 function isPercent(value: unknown): value is number {

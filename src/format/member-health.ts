@@ -173,6 +173,16 @@ export function describeFailures(
   ].join('; ');
 }
 
+/** Returns whether writes are known to stay available if one more voter fails. */
+export function toleratesFailure(
+  reference: ReferenceStatus,
+  memberViews: readonly MemberView[],
+): boolean {
+  if (!reference.hasQuorum || isQuorumUnderreported(reference, memberViews)) return false;
+  const voters = getVoters(memberViews);
+  return countFollowing(reference, voters) > quorumSize(voters.length);
+}
+
 function describeWrites(reference: ReferenceStatus, memberViews: readonly MemberView[]): string {
   const voters = getVoters(memberViews);
   if (isQuorumUnderreported(reference, memberViews))
@@ -321,13 +331,17 @@ export function findCertificateIssue(
   { name, certificateExpiresAt }: Pick<MemberStatusView, 'name' | 'certificateExpiresAt'>,
   now: number,
 ): MemberIssue | undefined {
-  if (certificateExpiresAt === 0 || certificateExpiresAt - now > EXPIRY_WARNING_MS)
-    return undefined;
-  const [expiryDate] = new Date(certificateExpiresAt).toISOString().split('T');
-  const expiryText =
-    certificateExpiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
+  const expiryText = describeCertificateExpiry(certificateExpiresAt, now);
+  if (expiryText === undefined) return undefined;
   const hint = `renew it, for example with \`rollcall cert member ${name} --renew\``;
   return { message: `its certificate ${expiryText}`, hint };
+}
+
+/** Returns "expires on DATE" or "expired on DATE", or undefined if no warning is due. */
+export function describeCertificateExpiry(expiresAt: number, now: number): string | undefined {
+  if (expiresAt === 0 || expiresAt - now > EXPIRY_WARNING_MS) return undefined;
+  const [expiryDate] = new Date(expiresAt).toISOString().split('T');
+  return expiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
 }
 
 /** The other members keep reporting a failed member as healthy for up to this long. */

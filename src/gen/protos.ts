@@ -94,7 +94,7 @@ message FetchCheckpointRequest {
   uint64 term = 4;
   bytes after_key = 5;
   uint32 generation = 6;
-  string mark = 7;
+  string nonce = 7;
 }
 message CheckpointChunk {
   bytes meta = 1;
@@ -114,7 +114,7 @@ message BootstrapRequest {
   repeated InitialMember initial_members = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
-  string mark = 7;
+  string nonce = 7;
   string cluster_name = 8;
   uint32 version = 9;
 }
@@ -125,7 +125,7 @@ message BootstrapResponse {
   repeated InitialMember initial_members = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
-  string mark = 7;
+  string nonce = 7;
   string cluster_name = 8;
   bool empty = 9;
   uint32 version = 10;
@@ -136,7 +136,7 @@ message JoinRequest {
   string peer_address = 3;
   string cluster_id = 4;
   uint32 generation = 5;
-  string mark = 6;
+  string nonce = 6;
 }
 message JoinResponse {
   string code = 1;
@@ -146,7 +146,7 @@ message JoinResponse {
 message ForwardRequest {
   string cluster_id = 1;
   uint32 generation = 2;
-  string mark = 3;
+  string nonce = 3;
   bytes request = 4;
   string client = 5;
   repeated string identities = 6;

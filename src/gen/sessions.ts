@@ -201,8 +201,8 @@ export interface StreamOperation {
   readonly setAcl: SetAclRequest | undefined;
   readonly history: HistoryRequest | undefined;
   /**
-   * Of a watch: instances of services that do not pass are left out. One that changes may be told of all the
-   * same, since it may have passed before: who reads decides.
+   * For a watch: omits service instances that do not match the filter. A changed instance may be
+   * reported anyway, because it may have matched before, so the client must filter too.
    */
   readonly watchFilter: InstanceFilter | undefined;
   /** Name of the oneof field that is set. */

@@ -351,8 +351,8 @@ export interface Guard {
 }
 
 /**
- * Numbers that a node had elsewhere, before it was moved here: each becomes at least this, none falls.
- * Answered like a Set.
+ * Raises a migrated node's counters to at least the values that it had in the source system. A
+ * counter never decreases. The response is that of a Set.
  */
 export interface AdvanceCountersRequest {
   readonly path: string;

@@ -79,7 +79,7 @@ export interface TokenRule {
    * The token's previous secret. It stays valid for an overlap period, so that rotating a token
    * does not break running clients.
    */
-  readonly former?: PreviousSecret;
+  readonly previous?: PreviousSecret;
   /**
    * The revision at which the token's secret was last replaced without an overlap period, while
    * rules were enforced. Earlier registrations may have been made with a stolen secret. Only the

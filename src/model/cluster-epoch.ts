@@ -7,14 +7,14 @@ import { asClusterId, type ClusterId } from './ids.js';
 
 export interface ClusterEpoch {
   /** The cluster ID. It is generated at bootstrap and never changes. */
-  readonly lineage: ClusterId;
+  readonly clusterId: ClusterId;
   /** Starts at 1 and is incremented by each recovery from quorum loss. */
   readonly generation: number;
   /**
    * Random nonce that distinguishes two recoveries with the same generation. Empty in the first
    * generation.
    */
-  readonly mark: string;
+  readonly nonce: string;
 }
 
 /** The cluster name that is used if the operator does not configure one. */
@@ -29,8 +29,8 @@ const NONCE_PATTERN = /^[A-Za-z0-9_-]{0,64}$/;
 const EPOCH_TOKEN_PATTERN = /^([A-Za-z0-9_-]{1,64})\.([1-9]\d{0,15})(?:\.([A-Za-z0-9_-]{1,64}))?$/;
 
 /** Returns the epoch of a newly bootstrapped cluster that has never been recovered. */
-export function initialEpoch(lineage: ClusterId): ClusterEpoch {
-  return { lineage, generation: 1, mark: '' };
+export function initialEpoch(clusterId: ClusterId): ClusterEpoch {
+  return { clusterId, generation: 1, nonce: '' };
 }
 
 /**
@@ -38,27 +38,27 @@ export function initialEpoch(lineage: ClusterId): ClusterEpoch {
  * A missing generation means generation 1.
  */
 export function epochFromParts(
-  lineage: string,
+  clusterId: string,
   generation = 1,
-  mark = '',
+  nonce = '',
 ): ClusterEpoch | undefined {
   const isValidGeneration = Number.isSafeInteger(generation) && generation >= 1;
-  if (!isValidGeneration || !CLUSTER_ID_PATTERN.test(lineage) || !NONCE_PATTERN.test(mark))
+  if (!isValidGeneration || !CLUSTER_ID_PATTERN.test(clusterId) || !NONCE_PATTERN.test(nonce))
     return undefined;
-  return { lineage: asClusterId(lineage), generation, mark };
+  return { clusterId: asClusterId(clusterId), generation, nonce };
 }
 
 /**
  * Formats a cluster epoch as a token without spaces, such as `3f2a90….1`. Two tokens are equal
  * exactly when their epochs are.
  */
-export function formatEpochToken({ lineage, generation, mark }: ClusterEpoch): string {
-  return mark === '' ? `${lineage}.${generation}` : `${lineage}.${generation}.${mark}`;
+export function formatEpochToken({ clusterId, generation, nonce }: ClusterEpoch): string {
+  return nonce === '' ? `${clusterId}.${generation}` : `${clusterId}.${generation}.${nonce}`;
 }
 
 export function parseEpochToken(token: string): ClusterEpoch | undefined {
-  const [, lineage = '', generation, mark = ''] = EPOCH_TOKEN_PATTERN.exec(token) ?? [];
-  return epochFromParts(lineage, Number(generation), mark);
+  const [, clusterId = '', generation, nonce = ''] = EPOCH_TOKEN_PATTERN.exec(token) ?? [];
+  return epochFromParts(clusterId, Number(generation), nonce);
 }
 
 /**
@@ -66,9 +66,9 @@ export function parseEpochToken(token: string): ClusterEpoch | undefined {
  * `older`.
  */
 export function isLaterEpoch(later: ClusterEpoch, older: ClusterEpoch): boolean {
-  return later.lineage === older.lineage && later.generation > older.generation;
+  return later.clusterId === older.clusterId && later.generation > older.generation;
 }
 
 export function isSameEpoch(a: ClusterEpoch, b: ClusterEpoch): boolean {
-  return a.lineage === b.lineage && a.generation === b.generation && a.mark === b.mark;
+  return a.clusterId === b.clusterId && a.generation === b.generation && a.nonce === b.nonce;
 }

@@ -45,10 +45,10 @@ export function listFeaturesBetween(from: number, to: number): readonly string[]
 }
 
 /** Throws NEWER_VERSION for a Raft configuration that only a newer build can read. */
-export function assertConfigurationReadable({ unread }: Configuration): void {
-  if (unread === undefined) return;
+export function assertConfigurationReadable({ undecoded }: Configuration): void {
+  if (undecoded === undefined) return;
   throw newerVersionError('the membership configuration', {
-    needed: unread.version,
+    needed: undecoded.version,
     known: MAX_SUPPORTED_VERSION,
   });
 }

@@ -160,7 +160,7 @@ export interface RejectCommand {
   /** Hash of the denied write's body, so that a retry gets the same response. */
   readonly bodyHash: number;
   /** The rejection to return. Its paths and names include the namespace root. */
-  readonly refusal: RejectedOutcome;
+  readonly rejection: RejectedOutcome;
 }
 
 interface InstanceRef {
@@ -282,7 +282,7 @@ export interface SetRule extends ChangeAuthor {
 
 export interface RemoveRule extends ChangeAuthor {
   readonly kind: 'removeRule';
-  readonly what: RuleKind;
+  readonly ruleKind: RuleKind;
   readonly name: string;
 }
 

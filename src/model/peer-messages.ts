@@ -27,7 +27,7 @@ export interface RememberedProgress {
  */
 export interface PeerHello {
   /** The sender's cluster epoch. Undefined during bootstrap, when it has none yet. */
-  readonly history: ClusterEpoch | undefined;
+  readonly clusterEpoch: ClusterEpoch | undefined;
   readonly memberId: MemberId;
   readonly name: string;
   readonly protocolVersion: number;
@@ -223,9 +223,9 @@ export interface MembershipRequestMessage {
 }
 
 export interface MembershipReply {
-  readonly type: 'membershipAnswer';
+  readonly type: 'membershipResponse';
   readonly number: number;
-  readonly answer: MembershipResponse;
+  readonly response: MembershipResponse;
 }
 
 /**

@@ -90,12 +90,12 @@ export interface Configuration {
    */
   readonly target?: number;
   /** The change that produced this configuration, for the audit log. */
-  readonly act?: MembershipChange;
+  readonly change?: MembershipChange;
   /**
    * The raw bytes of a configuration written by a newer build, preserved unchanged. Its members are
    * unknown, and a member that encounters it stops.
    */
-  readonly unread?: { readonly version: number; readonly bytes: Uint8Array };
+  readonly undecoded?: { readonly version: number; readonly bytes: Uint8Array };
 }
 
 /** Snapshot metadata. The state at `index` replaces the log up to and including `index`. */

@@ -28,7 +28,7 @@ export interface ViewMetadata {
   /**
    * The viewer's identity, such as "token:ann". Empty if the viewer did not have to authenticate.
    */
-  readonly who: string;
+  readonly actor: string;
   /** The viewer's permissions on the resources in this view. */
   readonly may: {
     /** Whether the viewer may drain and deregister instances and revoke sessions. */
@@ -55,11 +55,11 @@ export interface HealthIssue {
   /** The severity. `broken`: users are affected now. `risk`: the next failure will affect them. */
   readonly level: 'broken' | 'risk';
   /** An uppercase badge label, such as SHORT, NO LEADER, LOST, SUSPECT, FAILING, SLOW or RISK. */
-  readonly word: string;
+  readonly label: string;
   /** A description of the issue, such as "web has 9 of 12 instances UP". */
   readonly text: string;
   readonly since: number;
-  /** The UI route that shows the cause of the issue, such as "services/web?tab=left". */
+  /** The UI route that shows the cause of the issue, such as "services/web?tab=departures". */
   readonly cause: string;
   /** The label of the link to the cause. */
   readonly causeText: string;
@@ -106,16 +106,16 @@ export interface EventRow {
   /** A summary of the event, such as "3 instances: all of host7; disconnected; web". */
   readonly text: string;
   /** The actor of an operator action; the next field is the reason. Empty for automatic events. */
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
   /** The UI route with more details. Empty if there is none. */
-  readonly place: string;
+  readonly route: string;
 }
 
 export interface OverviewView extends WithViewMetadata {
   /** Up to 50 health issues, most severe first. Empty if everything is healthy. */
-  readonly problems: readonly HealthIssue[];
-  readonly problemsInAll: number;
+  readonly issues: readonly HealthIssue[];
+  readonly totalIssues: number;
   readonly services: number;
   readonly counts: InstanceStateCounts;
   /** Call statistics across all services. Undefined if no caller reports any. */
@@ -124,19 +124,19 @@ export interface OverviewView extends WithViewMetadata {
    * Members that did not return call statistics. The calls reported to them are missing from the
    * totals.
    */
-  readonly callsSilent: readonly string[];
+  readonly callsUnreachableMembers: readonly string[];
   /**
    * A sentence that states the cluster's failure tolerance. Empty if the viewer is not permitted to
    * see it.
    */
-  readonly survival: string;
+  readonly failureTolerance: string;
   /** Up to 50 events of the last 15 minutes, newest first. */
-  readonly happenings: readonly EventRow[];
+  readonly events: readonly EventRow[];
   /**
    * A sentence that says what is hidden from the viewer and which role can see it. Empty if nothing
    * is hidden.
    */
-  readonly unseen: string;
+  readonly accessNotice: string;
 }
 
 export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
@@ -176,8 +176,8 @@ export interface InstanceRow
   readonly override?: {
     readonly action: 'drain' | 'deregister';
     readonly until: number;
-    readonly who: string;
-    readonly why: string;
+    readonly actor: string;
+    readonly reason: string;
   };
   readonly calls?: CallStatsSummary;
 }
@@ -191,9 +191,9 @@ export interface DepartedInstanceRow {
   readonly reason: string;
   /** The departure reason as a sentence, with a hint on what to do. */
   readonly text: string;
-  readonly who: string;
+  readonly actor: string;
   /** True if the instance has registered again. */
-  readonly isBack: boolean;
+  readonly hasReturned: boolean;
 }
 
 /** The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone` and `from`. */
@@ -203,7 +203,7 @@ export interface ServiceView extends WithViewMetadata {
   readonly instances: readonly InstanceRow[];
   readonly matching: number;
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
-  readonly gone: readonly DepartedInstanceRow[];
+  readonly departures: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */
   readonly callers: readonly {
     readonly name: string;
@@ -212,11 +212,11 @@ export interface ServiceView extends WithViewMetadata {
     readonly isBehind: boolean;
   }[];
   /** Members that did not return call statistics. */
-  readonly callsSilent: readonly string[];
+  readonly callsUnreachableMembers: readonly string[];
   /** Members that did not return their list of subscribers. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
   /** A sentence that says why the callers are hidden from the viewer. Empty if they are visible. */
-  readonly unseen: string;
+  readonly accessNotice: string;
   /** The service's settings as JSON text, as `rollcall services show` prints them. */
   readonly settings: string;
   /** The status of the service's rollout, and when it reached that status. */
@@ -236,8 +236,8 @@ export interface ValueVersion {
   readonly revision: number;
   readonly version: number;
   readonly time: number;
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
   readonly bytes: number;
 }
 
@@ -245,7 +245,7 @@ export interface ValueVersion {
  * The tree browser view. Query parameters: `path`; `find`, a substring of a name or of a value
  * below `path`; and `after`, the last path of the previous page.
  */
-export interface ValuesView extends WithViewMetadata {
+export interface TreeView extends WithViewMetadata {
   readonly path: string;
   /**
    * The node's current value. Undefined if the node does not exist or is hidden from the viewer.
@@ -276,14 +276,14 @@ export interface ValuesView extends WithViewMetadata {
  * members), `find`, and `before` (a time).
  */
 export interface EventsView extends WithViewMetadata {
-  readonly happenings: readonly EventRow[];
+  readonly events: readonly EventRow[];
   /** Members that did not respond. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
   /** The time since which all responding members have a complete record of events. */
   readonly since: number;
   readonly hasMore: boolean;
   /** A sentence that says which events are hidden from the viewer. Empty if none are. */
-  readonly unseen: string;
+  readonly accessNotice: string;
 }
 
 export interface MemberRow {
@@ -291,10 +291,10 @@ export interface MemberRow {
   readonly address: string;
   /** The member's role as display text, such as "leader" or "follows r1". */
   readonly role: string;
-  readonly isWell: boolean;
+  readonly isHealthy: boolean;
   /** True if the member is unreachable, so that an operator should check its machine. */
   readonly isAbsent: boolean;
-  readonly trouble: string;
+  readonly issue: string;
   readonly version: string;
   /** The number of changes that the member has not applied yet. Undefined if unknown. */
   readonly behind?: number;
@@ -302,7 +302,7 @@ export interface MemberRow {
 
 export interface ClusterView extends WithViewMetadata {
   readonly members: readonly MemberRow[];
-  readonly survival: string;
+  readonly failureTolerance: string;
   /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
   readonly tokenWarning?: string;
   /** Up to 200 sessions, oldest first. */
@@ -319,11 +319,11 @@ export interface ClusterView extends WithViewMetadata {
     /** True if the client closed its connection, so that the session expires soon. */
     readonly isDetached: boolean;
   }[];
-  readonly sessionsInAll: number;
+  readonly totalSessions: number;
   /**
    * A sentence that says why the sessions are hidden from the viewer. Empty if they are visible.
    */
-  readonly unseen: string;
+  readonly accessNotice: string;
   readonly nodes: number;
   readonly watches: number;
 }
@@ -336,10 +336,10 @@ export interface SearchView extends WithViewMetadata {
   readonly services: readonly ServiceRow[];
   readonly instances: readonly { readonly service: string; readonly id: string }[];
   /** Matching instances that departed and have not registered again, most recent first. */
-  readonly gone: readonly (DepartedInstanceRow & { readonly service: string })[];
+  readonly departures: readonly (DepartedInstanceRow & { readonly service: string })[];
   /** The paths of matching nodes. */
   readonly values: readonly string[];
-  readonly happenings: readonly EventRow[];
+  readonly events: readonly EventRow[];
 }
 
 /** Maps each view name, as used in GET ui/views/NAME, to its view model. */
@@ -347,7 +347,7 @@ export interface Views {
   readonly overview: OverviewView;
   readonly services: ServicesView;
   readonly service: ServiceView;
-  readonly values: ValuesView;
+  readonly tree: TreeView;
   readonly events: EventsView;
   readonly cluster: ClusterView;
   readonly find: SearchView;

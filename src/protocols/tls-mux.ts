@@ -95,12 +95,12 @@ export class TlsMux {
     });
   }
 
-  #logRejection(socket: Socket, problem: string): void {
-    const logFields = { peer: formatRemoteAddress(socket), reason: problem };
+  #logRejection(socket: Socket, reason: string): void {
+    const logFields = { peer: formatRemoteAddress(socket), reason };
     if (this.#logThrottle.shouldLog(logFields, this.#options.time.nowMs()))
       this.#options.logger.warn(
         { event: 'client.refused', ...logFields },
-        `rejected a client: ${problem}`,
+        `rejected a client: ${reason}`,
       );
   }
 }

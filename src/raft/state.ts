@@ -75,7 +75,7 @@ export interface Leader {
  * entries, but never campaigns. A `quarantined` member had a damaged log: it does not vote either,
  * because it may have lost entries that it once acknowledged.
  */
-export type RaftHealth = 'fit' | 'sick' | 'quarantined';
+export type RaftHealth = 'healthy' | 'stalled' | 'quarantined';
 
 export type Phase = Follower | PreCandidate | Candidate | Leader;
 export type Role = Phase['role'];
@@ -152,7 +152,7 @@ export function createState(options: RaftOptions): ConsensusState {
     votedFor: hardState.votedFor,
     leader: undefined,
     phase: { role: 'follower' },
-    health: 'fit',
+    health: 'healthy',
     commitIndex: asIndex(Math.min(log.lastIndex, Math.max(hardState.commitIndex, appliedIndex))),
     announcedCommitIndex: NO_INDEX,
     deliveredIndex: appliedIndex,
@@ -253,7 +253,7 @@ export function onLeaderMessage(state: ConsensusState, leader: MemberId): void {
  */
 export function mayCampaign(state: ConsensusState): boolean {
   const { configurations, commitIndex, health, installing, self } = state;
-  if (health !== 'fit' || installing !== undefined) return false;
+  if (health !== 'healthy' || installing !== undefined) return false;
   return configurations.mayBeVoter(self, commitIndex);
 }
 

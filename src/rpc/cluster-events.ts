@@ -29,8 +29,8 @@ export function decodeClusterEvent({
   return bulkChange === undefined ? [] : [decodeBulkChangeEvent(time, bulkChange)];
 }
 
-function decodeBulkChangeEvent(time: number, crowd: wire.BulkChangeEvent): ClusterEvent {
-  const { kind, revision, commonAttributes, partial, ...unchangedFields } = crowd;
+function decodeBulkChangeEvent(time: number, bulkChange: wire.BulkChangeEvent): ClusterEvent {
+  const { kind, revision, commonAttributes, partial, ...unchangedFields } = bulkChange;
   return {
     type: kind as BulkChangeKind,
     time,

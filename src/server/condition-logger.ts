@@ -161,12 +161,12 @@ export function createDenialLogger({
   clock,
 }: DenialLoggerDeps): (denial: AccessDenial) => void {
   const throttle = new RejectionLogThrottle();
-  return ({ identities, why, isRefused }) => {
+  return ({ identities, reason, isRefused }) => {
     metrics.accessDenied(isRefused);
     const actor = identities.join(' ');
-    if (!throttle.shouldLog({ peer: actor, reason: why }, clock.nowMs())) return;
+    if (!throttle.shouldLog({ peer: actor, reason }, clock.nowMs())) return;
     const event = isRefused ? 'access.denied' : 'access.would_deny';
     const text = isRefused ? 'access denied' : 'would be denied if rules were enforced';
-    logger.warn({ event, identities: actor, reason: why }, `${text}: ${why}`);
+    logger.warn({ event, identities: actor, reason }, `${text}: ${reason}`);
   };
 }

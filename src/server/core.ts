@@ -151,7 +151,7 @@ export class Core {
   /** Runs one Raft tick, and a session tick when that is due. */
   tick(): void {
     const { raft, leadership, integrity, rounds, forwarding, clients } = this.parts;
-    const { memberChanges, memberQuestions, upgrades } = this.parts;
+    const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
     raft.tick();
     leadership.tick();
@@ -162,7 +162,7 @@ export class Core {
     forwarding.tick(nowMs);
     clients.ticker.tick(nowMs);
     memberChanges.tick(nowMs);
-    memberQuestions.tick(nowMs);
+    membershipForwarder.tick(nowMs);
     if (nowMs - this.#sessionTickMs < this.#options.tuning.sessionTickMs) return;
     this.#sessionTickMs = nowMs;
     this.#sessionTick(nowMs);
@@ -202,9 +202,9 @@ export class Core {
 
   /** On a leader with peers: proposes digest markers, at which the members compare their states. */
   #proposeDigestMarker(nowMs: number): void {
-    const { raft, peers, marks } = this.parts;
+    const { raft, peers, digestMarkers } = this.parts;
     if (!raft.isReady || peers.others.length === 0) return;
-    marks.tick({
+    digestMarkers.tick({
       revision: this.tree.revision,
       nowMs,
       isDiverged: this.parts.integrity.divergence !== undefined,
@@ -240,8 +240,8 @@ export class Core {
    * and the peer may just have loaded its state.
    */
   connected(peer: MemberId): void {
-    const { marks, changes, raft } = this.parts;
-    marks.requestSoon();
+    const { digestMarkers, changes, raft } = this.parts;
+    digestMarkers.requestSoon();
     if (peer === raft.leader) changes.rewind();
   }
 
@@ -321,7 +321,7 @@ export class Core {
       }
     }
     this.parts.memberChanges.settle();
-    const mismatch = this.parts.integrity.findOwnMismatch();
+    const mismatch = this.parts.integrity.findLocalMismatch();
     if (mismatch !== undefined) return this.#fence(mismatch);
     const sends = outgoing.take();
     const liftQuarantine = this.parts.quarantine.takeRefetched();
@@ -388,8 +388,8 @@ export class Core {
         return integrity.onDigestReport(from, message);
       case 'membership':
         return this.parts.memberChanges.handleRequest(from, message);
-      case 'membershipAnswer':
-        return this.parts.memberQuestions.handleReply(message);
+      case 'membershipResponse':
+        return this.parts.membershipForwarder.handleReply(message);
       default:
         return unreachable(message);
     }
@@ -503,7 +503,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     propose: (batch) => integrity.divergence === undefined && append(batch),
   };
   const leading = new LeaderDuties({ proposer, state, clock, log, rounds, outgoing }, tuning);
-  const marks = new DigestMarkerScheduler({ proposer, state, propose: append });
+  const digestMarkers = new DigestMarkerScheduler({ proposer, state, propose: append });
 
   const isUnhealthy = (): boolean => integrity.divergence !== undefined || leadership.isDiskStalled;
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
@@ -512,7 +512,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     { ...clientDeps, peers, members: core.members },
     { ...tuning, boot },
   );
-  const { reads, watches, counts, routing, sessions, intake, host, gate } = clients;
+  const { reads, watches, counts, routing, sessions, intake, host, authorizer } = clients;
 
   const setQuarantined = (isOn: boolean): void => leadership.setQuarantined(isOn);
   const quarantine = createQuarantine({ state, changes, intake, host, changed: setQuarantined });
@@ -520,7 +520,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const integrity = new IntegrityMonitor(integrityDeps, self, tuning.statusMs);
   const onLeaderChanged = (): void => {
     changes.rewind();
-    marks.restart();
+    digestMarkers.restart();
     integrity.onLeaderChanged();
     const leader = raft.leader === undefined ? '' : peers.nameOf(raft.leader);
     recent.recordLeader(leader, raft.term, clock.wallMs());
@@ -534,7 +534,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const onLeaderCommandApplied = (body: CommandBody, revision: Revision): void => {
     if (body.kind === 'upgrade') return upgrades.applied(revision);
     if (body.kind !== 'markDigest') return leading.onLeaderCommandApplied(body);
-    marks.applied(revision, clock.nowMs());
+    digestMarkers.applied(revision, clock.nowMs());
     integrity.onMarkerApplied(revision);
   };
   const eventConsumers = { watches, counts, routing, recent, leading };
@@ -544,7 +544,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     changes,
     reads,
     sessions,
-    gate,
+    authorizer,
     onLeaderCommandApplied,
   };
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
@@ -553,7 +553,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     upgrades.handleRequest(request, respond);
   const membershipDeps = { raft, peers, state, clock, outgoing, status, upgrade };
   const memberChanges = new MemberChanges(self, membershipDeps, tuning);
-  const memberQuestions = new MembershipRequestForwarder(
+  const membershipForwarder = new MembershipRequestForwarder(
     { self, boot },
     { raft, peers, clock, outgoing },
   );
@@ -562,12 +562,12 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     clients,
     applier,
     leading,
-    marks,
+    digestMarkers,
     quarantine,
     integrity,
     leadership,
     memberChanges,
-    memberQuestions,
+    membershipForwarder,
     upgrades,
   };
 }

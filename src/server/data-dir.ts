@@ -49,21 +49,21 @@ export function validateDataDirOwner(
  * bootstrapped with, otherwise undefined.
  */
 export function describeIgnoredInitialMembers(
-  { founders, history }: Identity,
+  { initialConfiguration, clusterEpoch }: Identity,
   { initialMembers: listed, joinVia = [] }: ConfiguredMembership,
 ): string | undefined {
   // Ignore listed members that are also join addresses: they joined later and are expected to be
   // missing from the original list.
   const isOriginalMember = (member: InitialMember) =>
-    founders.voters.some((voter) => voter.name === member.name);
+    initialConfiguration.voters.some((voter) => voter.name === member.name);
   const initialMembers = listed.filter(
     (member) => isOriginalMember(member) || !joinVia.includes(member.peerAddress),
   );
-  const canCompare = initialMembers.length > 0 && founders.voters.length > 0;
-  if (history === undefined || !canCompare) return undefined;
+  const canCompare = initialMembers.length > 0 && initialConfiguration.voters.length > 0;
+  if (clusterEpoch === undefined || !canCompare) return undefined;
   // Compare only names. Changed addresses do take effect: a member announces its own, and searches
   // for missing peers at theirs.
-  const originalMembers = founders.voters.map(
+  const originalMembers = initialConfiguration.voters.map(
     (voter) => initialMembers.find((member) => member.name === voter.name) ?? voter,
   );
   const difference = describeDifference(initialMembers, originalMembers);

@@ -301,14 +301,15 @@ async function loadOrCreateIdentity({ config, storage }: StartupContext): Promis
   const { name, logger } = config;
   if (identity === undefined) {
     const memberId = generateMemberId(createCryptoRandom());
-    const noCluster = { history: undefined, founders: NO_MEMBERS };
+    const noCluster = { clusterEpoch: undefined, initialConfiguration: NO_MEMBERS };
     await storage.writeIdentity({ memberId, ...noCluster, boot: 1, name });
     return memberId;
   }
   const ownerError = validateDataDirOwner(identity, name);
   if (ownerError !== undefined) throw ownerError;
-  const { history, endedBy } = identity;
-  if (history !== undefined && endedBy !== undefined) throw epochSupersededError(history, endedBy);
+  const { clusterEpoch, endedBy } = identity;
+  if (clusterEpoch !== undefined && endedBy !== undefined)
+    throw epochSupersededError(clusterEpoch, endedBy);
   const warning = describeIgnoredInitialMembers(identity, config);
   if (warning !== undefined) logger.warn({ event: 'config.ignored' }, warning);
   return identity.memberId;
@@ -324,8 +325,8 @@ async function ensureNoDuplicateProcess(
 ): Promise<void> {
   const { name } = config;
   const identity = storage.identity!;
-  const { memberId: id, founders } = identity;
-  const initialMember = founders.voters.find((member) => member.id === id);
+  const { memberId: id, initialConfiguration } = identity;
+  const initialMember = initialConfiguration.voters.find((member) => member.id === id);
   const previousAddress = identity.peerAddress ?? initialMember?.peerAddress;
   if (
     previousAddress !== undefined &&
@@ -349,12 +350,12 @@ async function findCluster(
 ): Promise<void> {
   const identity = storage.identity!;
   const { initialMembers, joinVia } = config;
-  const { history, founders, version = FIRST_VERSION } = identity;
+  const { clusterEpoch, initialConfiguration, version = FIRST_VERSION } = identity;
   const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
   const existingOption =
-    history === undefined
+    clusterEpoch === undefined
       ? {}
-      : { existingCluster: { history, founders: founders.voters, version } };
+      : { existingCluster: { clusterEpoch, initialMembers: initialConfiguration.voters, version } };
   const joinOption = joinVia === undefined ? {} : { joinVia };
   const bootstrapOptions = {
     initialMembers,
@@ -364,11 +365,11 @@ async function findCluster(
     signal: shared.signal,
   };
   const cluster = await transport.bootstrap(bootstrapOptions);
-  if (history !== undefined) return;
+  if (clusterEpoch !== undefined) return;
   await storage.writeIdentity({
     ...identity,
-    history: cluster.history,
-    founders: { voters: cluster.founders, learners: [] },
+    clusterEpoch: cluster.clusterEpoch,
+    initialConfiguration: { voters: cluster.initialMembers, learners: [] },
     version: cluster.version,
   });
 }
@@ -383,7 +384,7 @@ async function joinIfNeeded(
   authenticator: PeerAuthenticator,
 ): Promise<void> {
   const { joinVia: via, logger } = config;
-  const { memberId, history } = storage.identity!;
+  const { memberId, clusterEpoch } = storage.identity!;
   const { name, peerAddress } = describeSelf(config, memberId);
   const isVoter = (): boolean =>
     member.core.raft.configuration.voters.some(({ id }) => id === memberId);
@@ -391,7 +392,7 @@ async function joinIfNeeded(
   const joined = new AbortController();
   const joining = joinCluster({
     self: { id: memberId, name, peerAddress },
-    history: history!,
+    clusterEpoch: clusterEpoch!,
     via,
     logger,
     authenticator,
@@ -410,7 +411,11 @@ async function joinIfNeeded(
   if (!isFinal || !member.hasNoData()) throw failure;
   // Reset the identity so that the member can join the successor cluster. This is safe only because
   // it has no data.
-  await storage.writeIdentity({ ...identity, history: undefined, founders: NO_MEMBERS });
+  await storage.writeIdentity({
+    ...identity,
+    clusterEpoch: undefined,
+    initialConfiguration: NO_MEMBERS,
+  });
   throw new JoinTargetGoneError();
 }
 
@@ -420,11 +425,11 @@ async function assemble(
 ): Promise<AssembledMember> {
   const { config, shared, storage } = startup;
   const { metrics } = shared;
-  const { memberId, history, boot } = storage.identity!;
+  const { memberId, clusterEpoch, boot } = storage.identity!;
   return assembleMember({
     self: memberId,
     boot,
-    history: history!,
+    clusterEpoch: clusterEpoch!,
     cluster: config.cluster,
     storage,
     ...deps,
@@ -539,10 +544,10 @@ function createPeerAuthenticator(config: MemberConfig, id: MemberId): PeerAuthen
     cluster,
     secret,
     tls,
-    onSecretMismatch: (problem) => {
-      if (throttle.shouldLog({ peer: name, reason: problem }, performance.now()))
+    onSecretMismatch: (reason) => {
+      if (throttle.shouldLog({ peer: name, reason }, performance.now()))
         logger.warn(
-          { event: 'peer.unauthenticated', reason: problem },
+          { event: 'peer.unauthenticated', reason },
           'a peer failed authentication but was admitted',
         );
     },
@@ -570,11 +575,13 @@ async function announceOutdatedBuild(
   { config, shared, storage }: StartupContext,
   transport: SocketTransport,
 ): Promise<void> {
-  const { memberId, founders } = storage.identity!;
+  const { memberId, initialConfiguration } = storage.identity!;
   const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
   const description = describeSelf(config, memberId);
   const status = { ...placeholderStatus(description), ...description, maxSupportedVersion };
-  const pendingPeers = new Set(founders.voters.map(({ id }) => id).filter((id) => id !== memberId));
+  const pendingPeers = new Set(
+    initialConfiguration.voters.map(({ id }) => id).filter((id) => id !== memberId),
+  );
   const throwUnavailable = (): never => {
     throw new RollcallError('UNAVAILABLE', 'this member is not serving');
   };
@@ -598,7 +605,7 @@ async function announceOutdatedBuild(
         resolveIfDone();
       },
     });
-    transport.setPeers(founders.voters);
+    transport.setPeers(initialConfiguration.voters);
     resolveIfDone();
   });
   await withTimeout(shared.time, ANNOUNCE_TIMEOUT_MS, allNotified);

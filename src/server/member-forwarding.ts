@@ -42,7 +42,7 @@ export class MemberForwarder implements MemberForwarding {
   }
 
   /** Serves a request on this member, whether it comes from a local client or was forwarded. */
-  async answer(request: ForwardedRequest): Promise<Uint8Array> {
+  async respond(request: ForwardedRequest): Promise<Uint8Array> {
     if (this.#respond === undefined)
       throw new RollcallError('UNAVAILABLE', 'the member is still starting');
     return this.#respond(request);
@@ -56,7 +56,7 @@ export class MemberForwarder implements MemberForwarding {
   ): Promise<Uint8Array> {
     const { members, transport } = this.#deps;
     const self = this.#deps.self();
-    if (name === self) return this.answer(request);
+    if (name === self) return this.respond(request);
     const member = members().find(({ status }) => status.name === name);
     if (member === undefined) throw new RollcallError('INVALID_ARGUMENT', `unknown member ${name}`);
     if (!member.reachable)

@@ -50,7 +50,7 @@ interface MemberDeps {
   readonly logger: Logger;
   readonly checkpointer: Checkpointer;
   readonly installer: CheckpointInstaller;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** The cluster name that the operator configured. Defaults to DEFAULT_CLUSTER. */
   readonly cluster?: string | undefined;
   readonly connections: ConnectionLimiter;
@@ -116,7 +116,7 @@ export class Member implements Service, TransportHandler {
         logger,
         healthChanged: (isStalled) =>
           this.#handleInput(() =>
-            this.core.parts.leadership.setDiskHealth(isStalled ? 'sick' : 'ok'),
+            this.core.parts.leadership.setDiskHealth(isStalled ? 'stalled' : 'ok'),
           ),
         failed: this.#stopWithError,
       },
@@ -139,7 +139,7 @@ export class Member implements Service, TransportHandler {
   }
 
   get access(): Service['access'] {
-    return this.core.parts.clients.gate;
+    return this.core.parts.clients.authorizer;
   }
 
   get clusterVersion(): number {
@@ -152,7 +152,7 @@ export class Member implements Service, TransportHandler {
     const { leader, configuration } = core.raft;
     const configuredMembers = [...configuration.voters, ...configuration.learners];
     return {
-      history: this.#deps.history,
+      clusterEpoch: this.#deps.clusterEpoch,
       cluster: this.#deps.cluster ?? DEFAULT_CLUSTER_NAME,
       self: core.status(),
       leader: configuredMembers.find(({ id }) => id === leader)?.name,
@@ -218,7 +218,9 @@ export class Member implements Service, TransportHandler {
   timeline: Service['timeline'] = (...args) => this.core.parts.recent.timeline(...args);
 
   changeMembers: Service['changeMembers'] = (request, timeoutMs, respond) => {
-    this.#handleInput(() => this.core.parts.memberQuestions.submit(request, timeoutMs, respond));
+    this.#handleInput(() =>
+      this.core.parts.membershipForwarder.submit(request, timeoutMs, respond),
+    );
   };
 
   backup(): AsyncIterable<Uint8Array> {
@@ -246,8 +248,8 @@ export class Member implements Service, TransportHandler {
    */
   onSuperseded(laterEpoch: ClusterEpoch): void {
     if (this.#isStopped) return;
-    const { history, recordEpochSuperseded, logger } = this.#deps;
-    const error = epochSupersededError(history, laterEpoch);
+    const { clusterEpoch, recordEpochSuperseded, logger } = this.#deps;
+    const error = epochSupersededError(clusterEpoch, laterEpoch);
     logger.error({ event: 'member.superseded', by: laterEpoch.generation }, error.message);
     this.stop();
     const recorded = recordEpochSuperseded?.(laterEpoch) ?? Promise.resolve();
@@ -279,7 +281,7 @@ export class Member implements Service, TransportHandler {
   }
 
   handleForwarded: TransportHandler['handleForwarded'] = (request) =>
-    this.memberForwarder.answer(request);
+    this.memberForwarder.respond(request);
 
   serveCheckpoint = (request: CheckpointRequest, bytesMax?: number) => {
     if (this.#isStopped || !this.core.parts.integrity.canServeCheckpoint)

@@ -58,7 +58,7 @@ export type Query =
   /**
    * Up to POINT_READS_MAX point reads at one revision, each authorized and executed independently.
    */
-  | { readonly type: 'several'; readonly queries: readonly PointRead[] }
+  | { readonly type: 'batch'; readonly queries: readonly PointRead[] }
   | PathQuery<'acl'>
   /** The current and previous values of a node. */
   | PathQuery<'history'>
@@ -80,7 +80,7 @@ export type Query =
   /** The TTL registration with this id. Internal: no adapter passes the result to a client. */
   | (ServiceQuery<'ttlClaim'> & { readonly id: string })
   /** Departures from all services whose ID or address contains `find`, newest first. */
-  | { readonly type: 'left'; readonly find: string }
+  | { readonly type: 'findDepartures'; readonly find: string }
   | (PageParams<SessionId> & { readonly type: 'sessions' })
   /** One session and the paths of its nodes. */
   | (PageParams & { readonly type: 'session'; readonly session: SessionId })
@@ -146,8 +146,8 @@ export type QueryResult =
   /** The session's ephemeral paths, in no particular order. */
   | { readonly type: 'owned'; readonly paths: readonly string[]; readonly isTooLarge: boolean }
   | {
-      readonly type: 'several';
-      readonly answers: readonly QueryResult[];
+      readonly type: 'batch';
+      readonly results: readonly QueryResult[];
       /** True if the results exceed WHOLE_ANSWER_BYTES_MAX. They are omitted then. */
       readonly isTooLarge: boolean;
     }
@@ -204,7 +204,7 @@ export type QueryResult =
       readonly mode: AccessMode;
     }
   /** Permission denied. `what` is the unreadable path or a description of the missing grant. */
-  | { readonly type: 'denied'; readonly what: string };
+  | { readonly type: 'denied'; readonly subject: string };
 
 export interface TtlClaim {
   readonly node: TreeNode;

@@ -339,10 +339,10 @@ export interface WatchStart extends RequestBase {
   readonly scope: WatchScope;
   /**
    * Where the watch starts. 'snapshot': with the current nodes in scope. A revision: with all
-   * events after it. 'foreign': the client's revision is from another cluster epoch, so it gets a
+   * events after it. 'epochChanged': the client's revision is from another cluster epoch, so it gets a
    * resync snapshot.
    */
-  readonly start: 'now' | 'snapshot' | 'foreign' | Revision;
+  readonly start: 'now' | 'snapshot' | 'epochChanged' | Revision;
 }
 
 export interface WatchEnd {
@@ -385,7 +385,7 @@ export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'mo
 export type Delivery =
   /** The outcome of an applied write, which may be a rejection by the state machine. */
   | (Reply & { readonly type: 'outcome'; readonly outcome: Outcome })
-  | (Reply & { readonly type: 'answer'; readonly answer: QueryResult })
+  | (Reply & { readonly type: 'queryResult'; readonly result: QueryResult })
   | (Failure & { readonly type: 'failure'; readonly id: number; readonly retryAfterMs: number })
   | { readonly type: 'events'; readonly watch: number; readonly batch: EventBatch }
   | {
@@ -399,7 +399,7 @@ export type Delivery =
       readonly complete: boolean;
       readonly resync: boolean;
       /** True if this is a resync because the requested revision is from another cluster epoch. */
-      readonly isForeign: boolean;
+      readonly isEpochChanged: boolean;
       /** True if the snapshot restarted, so that earlier pages must be discarded. */
       readonly restarted: boolean;
     }
@@ -412,7 +412,7 @@ export type Delivery =
    * The access rules changed and the client lost access. The protocol adapter must close the
    * connection.
    */
-  | { readonly type: 'dismissed'; readonly why: string }
+  | { readonly type: 'evicted'; readonly reason: string }
   /** Keepalive, sent when requests are pending and nothing was delivered for 250 ms. */
   | { readonly type: 'progress' }
   | MemberAddresses;
@@ -427,7 +427,7 @@ export interface ServiceStatus extends TreeStats {
   /** The cluster name that the operator configured. */
   readonly cluster: string;
   /** The cluster epoch to which all revisions in this status belong. */
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly self: MemberStatus;
   /** Name of the current leader, if known. */
   readonly leader: string | undefined;

@@ -253,12 +253,12 @@ const REASONS_AFTER_AUTH_FAILURE: readonly DepartureReason[] = [
 export function withTokenExpiry(
   details: DepartureDetails,
   owner: SessionRecord | undefined,
-  rights: Pick<RbacPolicy, 'hasExpiredToken'>,
+  policy: Pick<RbacPolicy, 'hasExpiredToken'>,
 ): DepartureDetails {
   if (owner === undefined || owner.placeholderKind !== undefined) return details;
   const isCausedByExpiry =
     REASONS_AFTER_AUTH_FAILURE.includes(details.reason) &&
-    rights.hasExpiredToken(owner.identities, details.time);
+    policy.hasExpiredToken(owner.identities, details.time);
   return isCausedByExpiry ? { ...details, actorReason: TOKEN_EXPIRED } : details;
 }
 

@@ -86,14 +86,14 @@ export function endSessionKeepingInstances(
   return true;
 }
 
-type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'holder' | 'identities'>;
+type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'quotaKey' | 'identities'>;
 
 /**
  * Creates a placeholder session with the original owner's identities. It is marked as detached, so
  * that any client may take over its instance ids.
  */
 export function createPlaceholderSession(
-  { member, namespace, holder, identities }: OriginalOwner,
+  { member, namespace, quotaKey, identities }: OriginalOwner,
   { id, placeholderKind }: PlaceholderSpec,
   applyContext: ApplyContext,
 ): void {
@@ -102,7 +102,7 @@ export function createPlaceholderSession(
     epoch: 1,
     member,
     namespace,
-    holder,
+    quotaKey,
     identities,
     openedTime: applyContext.time,
     secretHash: placeholderSecretHash(id, placeholderKind),

@@ -73,7 +73,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
   /** The member that the session last attached to. */
   member: MemberId;
   readonly namespace: string;
-  readonly holder: string;
+  readonly quotaKey: string;
   identities: readonly string[];
   readonly ephemerals = new Set<NodeRecord>();
   /** Set for a placeholder session, which only keeps suspect instances in the catalog. */
@@ -103,7 +103,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.lastRevision = fields.lastRevision;
     this.member = fields.member;
     this.namespace = fields.namespace;
-    this.holder = fields.holder;
+    this.quotaKey = fields.quotaKey;
     this.identities = fields.identities;
     this.placeholderKind = detectPlaceholderKind(fields);
   }
@@ -163,10 +163,10 @@ export class SessionRecord extends PlainRow implements SessionFields {
 
   asRow(): SessionRow {
     const { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision } = this;
-    const { label, openedTime, member, namespace, holder, identities } = this;
+    const { label, openedTime, member, namespace, quotaKey, identities } = this;
     const header = { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision };
     const window = [...this.#window];
-    const origin = { label, openedTime, member, namespace, holder, identities };
+    const origin = { label, openedTime, member, namespace, quotaKey, identities };
     return { table: 'session', ...header, ...origin, window };
   }
 
@@ -247,14 +247,14 @@ export class SessionTable {
   add(session: SessionRecord): void {
     this.#byId.set(session.id, session);
     this.#bySecret.set(secretKey(session.secretHash), session);
-    this.countByQuotaKey.add(session.holder, 1);
+    this.countByQuotaKey.add(session.quotaKey, 1);
     if (session.placeholderKind !== undefined) this.placeholders.add(session);
   }
 
   remove(session: SessionRecord): void {
     this.#byId.delete(session.id);
     this.#bySecret.delete(secretKey(session.secretHash));
-    this.countByQuotaKey.add(session.holder, -1);
+    this.countByQuotaKey.add(session.quotaKey, -1);
     this.placeholders.delete(session);
   }
 }

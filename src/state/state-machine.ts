@@ -21,7 +21,7 @@ import type { TreeEvent } from '../model/event.js';
 import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/ids.js';
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import type { Override } from '../model/node.js';
-import type { ApplyResult as Applied, Outcome, RejectedOutcome } from '../model/outcome.js';
+import type { ApplyResult as CommandResult, Outcome, RejectedOutcome } from '../model/outcome.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
@@ -46,7 +46,7 @@ export interface ApplyResult {
    * The command's result. Undefined if the entry is not the next request from its origin, in which
    * case it is a no-op without a response.
    */
-  readonly applied: Applied | undefined;
+  readonly applied: CommandResult | undefined;
   readonly events: readonly TreeEvent[];
   readonly session?: SessionChange;
   /**
@@ -173,10 +173,10 @@ export class Tree extends TreeView {
   }
 
   /** Applies a membership change. It affects the state only by adding an audit log entry. */
-  reconfigure({ act }: Configuration, { revision, time }: EntryContext): void {
+  reconfigure({ change }: Configuration, { revision, time }: EntryContext): void {
     this.advance(revision);
-    if (act === undefined) return;
-    this.state.audit.add({ ...act, revision, time });
+    if (change === undefined) return;
+    this.state.audit.add({ ...change, revision, time });
     this.state.tracker.flush();
   }
 
@@ -218,7 +218,7 @@ export class Tree extends TreeView {
     checkState(this.state);
   }
 
-  #execute(body: CommandBody, bodyHash: number, applyContext: ApplyContext): Applied {
+  #execute(body: CommandBody, bodyHash: number, applyContext: ApplyContext): CommandResult {
     const qualifiedBody = qualifyBody(body, applyContext.root);
     const rawOutcome =
       authorizeCommand(qualifiedBody, applyContext) ?? applyBody(qualifiedBody, applyContext);
@@ -230,7 +230,7 @@ export class Tree extends TreeView {
     return { outcome, revision: applyContext.revision };
   }
 
-  #finish(applied: Applied, applyContext: ApplyContext): ApplyResult {
+  #finish(applied: CommandResult, applyContext: ApplyContext): ApplyResult {
     const { events, sessionChange, revision, dataBytes, missingGrant, departures } = applyContext;
     if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
     if (missingGrant === undefined && departures === undefined)
@@ -257,7 +257,7 @@ export interface State {
  * Returns the result if the body must not be applied. Otherwise sets `applyContext.session` and
  * returns undefined.
  */
-function admitRequest(applyContext: ApplyContext, bodyHash: number): Applied | undefined {
+function admitRequest(applyContext: ApplyContext, bodyHash: number): CommandResult | undefined {
   const { envelope, state } = applyContext;
   if (envelope.session === NO_SESSION) return undefined;
   const session = state.sessions.get(envelope.session);
@@ -283,7 +283,7 @@ function admitSequenceNumber(
   applyContext: ApplyContext,
   session: SessionRecord,
   bodyHash: number,
-): Applied | undefined {
+): CommandResult | undefined {
   const { seq, ackedSeq } = applyContext.envelope;
   session.trim(ackedSeq);
   if (seq <= session.lastSeq) return replayStoredOutcome(applyContext, session, bodyHash);
@@ -296,7 +296,7 @@ function replayStoredOutcome(
   applyContext: ApplyContext,
   session: SessionRecord,
   bodyHash: number,
-): Applied {
+): CommandResult {
   const storedOutcome = session.getStoredOutcome(applyContext.envelope.seq);
   if (storedOutcome === undefined)
     return rejectRequest(applyContext, rejected('RESULT_DROPPED', ''));
@@ -305,7 +305,7 @@ function replayStoredOutcome(
   return { outcome: storedOutcome.outcome, revision: storedOutcome.revision };
 }
 
-function rejectRequest(applyContext: ApplyContext, outcome: Outcome): Applied {
+function rejectRequest(applyContext: ApplyContext, outcome: Outcome): CommandResult {
   return { outcome, revision: applyContext.revision };
 }
 

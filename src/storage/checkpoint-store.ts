@@ -273,7 +273,7 @@ export class CheckpointInstall {
   readonly name: string;
   readonly #meta: CheckpointMeta;
   readonly #deps: InstallDeps;
-  #phase: 'adding' | 'verified' | 'over' = 'adding';
+  #phase: 'adding' | 'verified' | 'closed' = 'adding';
 
   constructor(name: string, meta: CheckpointMeta, deps: InstallDeps) {
     this.name = name;
@@ -308,14 +308,14 @@ export class CheckpointInstall {
 
   switchTo(): Promise<void> {
     assert(this.#phase === 'verified', 'only a verified checkpoint can become current');
-    this.#phase = 'over';
+    this.#phase = 'closed';
     return this.#deps.switchTo();
   }
 
   async abort(): Promise<void> {
-    if (this.#phase === 'over') return;
+    if (this.#phase === 'closed') return;
     const mayBeReferencedByLog = this.#phase === 'verified';
-    this.#phase = 'over';
+    this.#phase = 'closed';
     await this.#deps.abort({ keep: mayBeReferencedByLog });
   }
 }

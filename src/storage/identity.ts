@@ -31,9 +31,9 @@ export interface Identity {
    * The cluster epoch. Unset until the initial members have bootstrapped, or until the cluster that
    * this member joins has responded.
    */
-  readonly history: ClusterEpoch | undefined;
+  readonly clusterEpoch: ClusterEpoch | undefined;
   /** The Raft configuration at index 0. Empty for a member that joins an existing cluster. */
-  readonly founders: Configuration;
+  readonly initialConfiguration: Configuration;
   /** The cluster version at index 0. Defaults to the first version. */
   readonly version?: number | undefined;
   readonly boot: number;
@@ -79,18 +79,19 @@ export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
 }
 
 export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
-  const { memberId, history, founders, version = FIRST_VERSION } = identity;
+  const { memberId, clusterEpoch, initialConfiguration, version = FIRST_VERSION } = identity;
   const { boot, name, peerAddress } = identity;
   const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
-  const { lineage: clusterId, generation, mark } = history ?? {};
+  const { clusterId, generation, nonce } = clusterEpoch ?? {};
+  // `mark` and `founders` are the stored keys of the nonce and the initial configuration.
   return writeStoredJson(disk, IDENTITY_FILE, {
     memberId,
     clusterId,
     generation,
-    mark,
+    mark: nonce,
     version,
     boot,
-    founders,
+    founders: initialConfiguration,
     name,
     endedBy,
     peerAddress,
@@ -123,26 +124,27 @@ function parseIdentity(value: unknown): Identity | undefined {
   const clusterId = getStringField(value, 'clusterId');
   const boot = getCountField(value, 'boot');
   const version = getCountField(value, 'version');
-  const founders = parseConfiguration(getField(value, 'founders'));
+  const initialConfiguration = parseConfiguration(getField(value, 'founders'));
   if (memberId === undefined || boot === undefined || version === undefined) return undefined;
-  if (founders === undefined) return undefined;
+  if (initialConfiguration === undefined) return undefined;
   const name =
-    getStringField(value, 'name') ?? founders.voters.find(({ id }) => id === memberId)?.name;
+    getStringField(value, 'name') ??
+    initialConfiguration.voters.find(({ id }) => id === memberId)?.name;
   const peerAddress = getStringField(value, 'peerAddress');
   const endedBy = parseEpochToken(getStringField(value, 'endedBy') ?? '');
   const member = {
     memberId: asMemberId(memberId),
-    founders,
+    initialConfiguration,
     version,
     boot,
     name,
     ...(peerAddress === undefined ? {} : { peerAddress }),
     ...(endedBy && { endedBy }),
   };
-  if (clusterId === undefined) return { ...member, history: undefined };
+  if (clusterId === undefined) return { ...member, clusterEpoch: undefined };
   const generation = getCountField(value, 'generation');
-  const history = epochFromParts(clusterId, generation, getStringField(value, 'mark'));
-  return history === undefined ? undefined : { ...member, history };
+  const clusterEpoch = epochFromParts(clusterId, generation, getStringField(value, 'mark'));
+  return clusterEpoch === undefined ? undefined : { ...member, clusterEpoch };
 }
 
 function parseConfiguration(value: unknown): Configuration | undefined {

@@ -151,14 +151,23 @@ export class MemberStorage {
    * includes its cluster.
    */
   async openLog(): Promise<OpenedLog> {
-    const { memberId, history, founders, version = FIRST_VERSION } = this.#identity ?? {};
+    const {
+      memberId,
+      clusterEpoch,
+      initialConfiguration,
+      version = FIRST_VERSION,
+    } = this.#identity ?? {};
     assert(this.#opened === undefined, 'the log is already open');
     assert(
-      memberId !== undefined && history !== undefined,
+      memberId !== undefined && clusterEpoch !== undefined,
       'cannot open the log before the cluster is known',
     );
     const { disk, databases } = this.#options;
-    const identity = { memberId, clusterId: history.lineage, founders: founders! };
+    const identity = {
+      memberId,
+      clusterId: clusterEpoch.clusterId,
+      initialConfiguration: initialConfiguration!,
+    };
     const opened = await openWal(disk, { ...this.#options, ...identity });
     try {
       const { checkpoint, startsOver } = opened.recovered;

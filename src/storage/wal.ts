@@ -25,7 +25,7 @@ import {
 } from './log/operation.js';
 import {
   type ClosedSegment,
-  type RecoveredLog as Recovery,
+  type RecoveredLog as LogRecovery,
   readQuarantine,
   recoverLog,
   removeQuarantine,
@@ -76,7 +76,7 @@ interface QuarantineOptions {
 export interface WalOptions {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  readonly founders: Configuration;
+  readonly initialConfiguration: Configuration;
   /**
    * Source of the seeds for frame checksums. It must be unpredictable, so that clients cannot forge
    * frames in their data.
@@ -103,10 +103,10 @@ export async function openWal(
   disk: Disk,
   options: WalOptions,
 ): Promise<{ readonly log: LogStore; readonly recovered: RecoveredLog }> {
-  const { clusterId, memberId, founders, random } = options;
+  const { clusterId, memberId, initialConfiguration, random } = options;
   const allocateBytes = options.allocateBytes ?? ALLOCATE_BYTES_MAX;
   const owner = { clusterId, memberId };
-  const recovery = await recoverLog(disk, { owner, founders, random, allocateBytes });
+  const recovery = await recoverLog(disk, { owner, initialConfiguration, random, allocateBytes });
   const log = new Wal(disk, options, recovery);
   await log.initialize();
   const { base, checkpoint } = recovery.extent.position;
@@ -140,7 +140,7 @@ class Wal {
   #isClosed = false;
   #cancelMarker: (() => void) | undefined;
 
-  constructor(disk: Disk, options: WalOptions, recovery: Recovery) {
+  constructor(disk: Disk, options: WalOptions, recovery: LogRecovery) {
     this.#disk = disk;
     this.#options = options;
     this.#extent = recovery.extent;

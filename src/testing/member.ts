@@ -208,7 +208,12 @@ export class MemoryMember {
     });
     if (storage.identity === undefined) {
       const configuration = { voters: initialMembers, learners: [] };
-      const identity = { memberId: this.id, history, founders: configuration, boot: 1 };
+      const identity = {
+        memberId: this.id,
+        clusterEpoch: history,
+        initialConfiguration: configuration,
+        boot: 1,
+      };
       await storage.writeIdentity({ ...identity, version: tuning.maxSupportedVersion });
     }
     return storage;
@@ -220,9 +225,9 @@ export class MemoryMember {
     const { member } = await assembleMember({
       self: this.id,
       boot: storage.identity!.boot,
-      history,
+      clusterEpoch: history,
       storage,
-      transport: pausableTransport(network.join({ self, history }), process),
+      transport: pausableTransport(network.join({ self, clusterEpoch: history }), process),
       clock: process,
       random,
       logger,

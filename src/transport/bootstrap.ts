@@ -102,16 +102,16 @@ export class ClusterBootstrap {
    */
   buildMessage(): BootstrapMessage {
     const { self, initialMembers, cluster: clusterName, maxSupportedVersion } = this.#options;
-    const founders =
-      this.#cluster?.founders ?? toInitialMemberMessages(initialMembers, this.#discovered);
-    const { lineage = '', generation = 1, mark = '' } = this.#cluster?.history ?? {};
+    const memberMessages =
+      this.#cluster?.initialMembers ?? toInitialMemberMessages(initialMembers, this.#discovered);
+    const { clusterId = '', generation = 1, nonce = '' } = this.#cluster?.clusterEpoch ?? {};
     return {
       name: self.name,
       memberId: self.id,
-      clusterId: lineage,
+      clusterId,
       generation,
-      mark,
-      initialMembers: founders,
+      nonce,
+      initialMembers: memberMessages,
       protocolVersion: PEER_PROTOCOL_VERSION,
       clusterName,
       version: this.#cluster?.version ?? maxSupportedVersion,
@@ -173,8 +173,8 @@ export class ClusterBootstrap {
    */
   async #probeJoinAddresses(): Promise<boolean> {
     const { joinVia = [], initialMembers } = this.#options;
-    const founders = new Set(initialMembers.map(({ peerAddress }) => peerAddress));
-    const others = joinVia.filter((address) => !founders.has(address));
+    const initialAddresses = new Set(initialMembers.map(({ peerAddress }) => peerAddress));
+    const others = joinVia.filter((address) => !initialAddresses.has(address));
     const results = await Promise.all(others.map((address) => this.#probeJoinAddress(address)));
     return results.every((isUnclustered) => isUnclustered);
   }
@@ -192,10 +192,11 @@ export class ClusterBootstrap {
       if (response === undefined) return false;
       const peerLabel = `${response.name} (${address})`;
       this.#checkCluster(response, peerLabel);
-      const history = fromEpochMessage(response);
-      if (history === undefined) this.#errorsByMember.set(name, 'does not belong to a cluster yet');
-      else this.#clusters.record(toClusterInfo(history, response), peerLabel);
-      return history === undefined;
+      const clusterEpoch = fromEpochMessage(response);
+      if (clusterEpoch === undefined)
+        this.#errorsByMember.set(name, 'does not belong to a cluster yet');
+      else this.#clusters.record(toClusterInfo(clusterEpoch, response), peerLabel);
+      return clusterEpoch === undefined;
     };
     const results = await Promise.all(
       endpoints.map(({ host, port }) => probeAddress(formatHostPort(host, port))),
@@ -249,8 +250,9 @@ export class ClusterBootstrap {
         `${peerLabel} uses peer protocol version ${response.protocolVersion}, expected ${PEER_PROTOCOL_VERSION}`,
       );
     }
-    const history = fromEpochMessage(response);
-    if (history !== undefined) return this.#handleExistingCluster(history, response, peerLabel);
+    const clusterEpoch = fromEpochMessage(response);
+    if (clusterEpoch !== undefined)
+      return this.#handleExistingCluster(clusterEpoch, response, peerLabel);
     const difference = describeDifference(initialMembers, toInitialMembers(response));
     if (difference !== undefined) {
       throw invalid(`the initial members differ from those of ${peerLabel}: ${difference}`);
@@ -281,13 +283,13 @@ export class ClusterBootstrap {
    * be configured to join; otherwise it must not start.
    */
   #handleExistingCluster(
-    history: ClusterEpoch,
+    clusterEpoch: ClusterEpoch,
     response: BootstrapMessage,
     peerLabel: string,
   ): void {
     const { self, joinVia } = this.#options;
-    const clusterInfo = toClusterInfo(history, response);
-    const isInitialMember = clusterInfo.founders.some(
+    const clusterInfo = toClusterInfo(clusterEpoch, response);
+    const isInitialMember = clusterInfo.initialMembers.some(
       ({ name, id }) => name === self.name && id === self.id,
     );
     if (!isInitialMember && joinVia === undefined) {
@@ -309,7 +311,7 @@ export class ClusterBootstrap {
   #tryFormCluster(): ClusterInfo | undefined {
     if (!this.#otherInitialMembers().every(({ name }) => this.#agreedMembers.has(name)))
       return undefined;
-    const founders: ConfiguredMember[] = this.#options.initialMembers.map((member) => ({
+    const initialMembers: ConfiguredMember[] = this.#options.initialMembers.map((member) => ({
       id: this.#discovered.get(member.name)!.id,
       name: member.name,
       peerAddress: member.peerAddress,
@@ -317,7 +319,11 @@ export class ClusterBootstrap {
     const version = Math.min(
       ...[...this.#discovered.values()].map(({ maxSupportedVersion }) => maxSupportedVersion),
     );
-    return { history: initialEpoch(computeClusterId(founders)), founders, version };
+    return {
+      clusterEpoch: initialEpoch(computeClusterId(initialMembers)),
+      initialMembers,
+      version,
+    };
   }
 
   #logProgress(): void {
@@ -343,8 +349,8 @@ export class ClusterBootstrap {
   }
 }
 
-function toClusterInfo(history: ClusterEpoch, response: BootstrapMessage): ClusterInfo {
-  return { history, founders: toInitialMembers(response), version: response.version };
+function toClusterInfo(clusterEpoch: ClusterEpoch, response: BootstrapMessage): ClusterInfo {
+  return { clusterEpoch, initialMembers: toInitialMembers(response), version: response.version };
 }
 
 /** Sends a bootstrap request. The response identifies the member at that address. */
@@ -378,7 +384,7 @@ export async function probeMember(
     clusterId: '',
     clusterName: '',
     generation: 1,
-    mark: '',
+    nonce: '',
     initialMembers: [],
     version: MAX_SUPPORTED_VERSION,
   };
@@ -402,8 +408,8 @@ export interface InitialMember {
 }
 
 export interface ClusterInfo {
-  readonly history: ClusterEpoch;
-  readonly founders: readonly ConfiguredMember[];
+  readonly clusterEpoch: ClusterEpoch;
+  readonly initialMembers: readonly ConfiguredMember[];
   /** The initial cluster version: the newest one that all initial members supported. */
   readonly version: number;
 }
@@ -421,8 +427,8 @@ const CLUSTER_ID_DIGITS = 32;
  * Computes the cluster ID as the SHA-256 of the sorted lines "name=id", so every initial member
  * gets the same ID regardless of list order.
  */
-export function computeClusterId(founders: readonly ConfiguredMember[]): ClusterId {
-  const lines = founders.map(({ name, id }) => `${name}=${id}`).sort();
+export function computeClusterId(initialMembers: readonly ConfiguredMember[]): ClusterId {
+  const lines = initialMembers.map(({ name, id }) => `${name}=${id}`).sort();
   const hash = createHash('sha256').update(lines.join('\n')).digest('hex');
   return asClusterId(hash.slice(0, CLUSTER_ID_DIGITS));
 }
@@ -504,7 +510,7 @@ class DiscoveredClusters {
 
   /** Records that a member belongs to a cluster. `reporter` names that member for log messages. */
   record(clusterInfo: ClusterInfo, reporter: string): void {
-    const token = formatEpochToken(clusterInfo.history);
+    const token = formatEpochToken(clusterInfo.clusterEpoch);
     const entry = this.#clustersByEpoch.get(token);
     if (entry === undefined)
       this.#clustersByEpoch.set(token, { clusterInfo, reporters: new Set([reporter]) });
@@ -526,7 +532,7 @@ class DiscoveredClusters {
     if (current.length < 2) return undefined;
     return Object.fromEntries(
       current.map(({ clusterInfo, reporters }) => [
-        formatEpochToken(clusterInfo.history),
+        formatEpochToken(clusterInfo.clusterEpoch),
         [...reporters].sort(),
       ]),
     );
@@ -535,8 +541,8 @@ class DiscoveredClusters {
   /** The discovered clusters, excluding those superseded by a later epoch of the same cluster. */
   get #currentClusters() {
     const all = [...this.#clustersByEpoch.values()];
-    return all.filter(({ clusterInfo: { history } }) =>
-      all.every(({ clusterInfo }) => !isLaterEpoch(clusterInfo.history, history)),
+    return all.filter(({ clusterInfo: { clusterEpoch } }) =>
+      all.every(({ clusterInfo }) => !isLaterEpoch(clusterInfo.clusterEpoch, clusterEpoch)),
     );
   }
 }

@@ -40,7 +40,7 @@ import type { TransportHandler } from './transport.js';
 
 export interface JoinOptions {
   readonly self: ConfiguredMember;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** Peer addresses of existing members. */
   readonly via: readonly string[];
   readonly logger: Logger;
@@ -134,10 +134,10 @@ const resolveAddresses = (name: string): Promise<readonly string[]> =>
 
 async function sendJoinRequest(
   address: string,
-  { self, history, authenticator }: JoinOptions,
+  { self, clusterEpoch, authenticator }: JoinOptions,
 ): Promise<JoinAttemptResult> {
   const { id: memberId, name, peerAddress } = self;
-  const request = { name, memberId, peerAddress, ...toEpochMessage(history) };
+  const request = { name, memberId, peerAddress, ...toEpochMessage(clusterEpoch) };
   try {
     const call = {
       address,
@@ -164,22 +164,22 @@ interface JoinContext {
   /** How the caller authenticated as a member. Undefined if it did not authenticate. */
   readonly authMethod: string | undefined;
   /** Cluster epoch of the member that receives the request. */
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly handler: TransportHandler;
 }
 
 /** Validates a join request and submits it as a membership change. */
 export function handleJoinRequest(
   request: JoinMessage,
-  { from, authMethod, history, handler }: JoinContext,
+  { from, authMethod, clusterEpoch, handler }: JoinContext,
   respond: sendUnaryData<JoinResponseMessage>,
 ): void {
   const { name, memberId, peerAddress } = request;
   const requestedEpoch = fromEpochMessage(request);
-  if (requestedEpoch === undefined || !isSameEpoch(requestedEpoch, history)) {
+  if (requestedEpoch === undefined || !isSameEpoch(requestedEpoch, clusterEpoch)) {
     const requestedCluster =
       requestedEpoch === undefined ? request.clusterId : formatEpochToken(requestedEpoch);
-    const details = `this member belongs to cluster ${formatEpochToken(history)}, not to ${requestedCluster}`;
+    const details = `this member belongs to cluster ${formatEpochToken(clusterEpoch)}, not to ${requestedCluster}`;
     return respond({ code: status.FAILED_PRECONDITION, details });
   }
   const hasValidName =

@@ -227,7 +227,7 @@ export class MemoryNetwork {
 
 interface MemoryTransportOptions {
   readonly self: { readonly id: MemberId; readonly name: string };
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** For display only; members are looked up by ID. */
   readonly address?: string;
 }
@@ -387,8 +387,9 @@ export class MemoryTransport implements Transport {
     const target = this.#network.find(to);
     if (!this.#shouldDial(to) || target === undefined || !this.#network.isOpen(this.id, to)) return;
     if (target.#handler === undefined) return;
-    const { history } = target.#options;
-    if (isLaterEpoch(history, this.#options.history)) this.#handler!.onSuperseded(history);
+    const { clusterEpoch } = target.#options;
+    if (isLaterEpoch(clusterEpoch, this.#options.clusterEpoch))
+      this.#handler!.onSuperseded(clusterEpoch);
     if (!this.#isCompatible(target)) return;
     this.#links.set(to, target);
     const remembered = target.#handler.getPeerRecord(this.id);
@@ -413,7 +414,7 @@ export class MemoryTransport implements Transport {
 
   #isCompatible(target: MemoryTransport): boolean {
     const hello = (transport: MemoryTransport) => ({
-      history: transport.#options.history,
+      clusterEpoch: transport.#options.clusterEpoch,
       memberId: transport.id,
       name: transport.#options.self.name,
       protocolVersion: PEER_PROTOCOL_VERSION,

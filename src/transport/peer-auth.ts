@@ -1,7 +1,7 @@
 /**
  * Mutual authentication on the peer port. Before a link or gRPC call starts, both sides send an
  * introduction and authenticate with a certificate, the cluster's join secret, or both. The checks
- * are the same in both directions. A rejected peer is told the reason, and both sides log it. A
+ * are the same in both directions. A rejected peer is sent the reason, and both sides log it. A
  * member that does not require the secret admits peers without one, but still proves its own to
  * peers that have one, so that a secret can be rolled out one member at a time.
  */

@@ -183,7 +183,7 @@ export class SocketTransport implements Transport {
       signal: callerSignal === undefined ? closing : AbortSignal.any([callerSignal, closing]),
     });
     const cluster = await this.#bootstrap.run();
-    this.#clusterEpoch = cluster.history;
+    this.#clusterEpoch = cluster.clusterEpoch;
     return cluster;
   }
 
@@ -277,7 +277,7 @@ export class SocketTransport implements Transport {
     from: MemberId,
     request: CheckpointRequest,
   ): AsyncGenerator<CheckpointChunk> {
-    const { peer, history } = this.#getRoute(from);
+    const { peer, clusterEpoch } = this.#getRoute(from);
     const address = peer.peerAddress;
     const resolvedAddress = await resolveHostPort(address);
     yield* fetchChunks({
@@ -287,7 +287,7 @@ export class SocketTransport implements Transport {
         authenticator: this.#authenticator,
         expectedName: peer.name,
       },
-      history,
+      clusterEpoch,
       memberId: this.#options.self.id,
       request,
       signal: this.#closing.signal,
@@ -306,12 +306,15 @@ export class SocketTransport implements Transport {
     });
   }
 
-  #getRoute(member: MemberId): { readonly peer: ConfiguredMember; readonly history: ClusterEpoch } {
+  #getRoute(member: MemberId): {
+    readonly peer: ConfiguredMember;
+    readonly clusterEpoch: ClusterEpoch;
+  } {
     const peer = this.#peers.find(({ id }) => id === member);
-    const history = this.#clusterEpoch;
-    if (peer === undefined || history === undefined)
+    const clusterEpoch = this.#clusterEpoch;
+    if (peer === undefined || clusterEpoch === undefined)
       throw new RollcallError('UNAVAILABLE', `no known address for member ${member}`);
-    return { peer, history };
+    return { peer, clusterEpoch };
   }
 
   async close(): Promise<void> {
@@ -350,7 +353,7 @@ export class SocketTransport implements Transport {
   #hello(to: MemberId): PeerHello {
     const { id, name } = this.#options.self;
     return {
-      history: this.#clusterEpoch,
+      clusterEpoch: this.#clusterEpoch,
       memberId: id,
       name,
       protocolVersion: PEER_PROTOCOL_VERSION,
@@ -367,7 +370,7 @@ export class SocketTransport implements Transport {
    */
   #onPeerHello({ id, peerAddress }: ConfiguredMember, hello: PeerHello): void {
     const localHello = this.#hello(id);
-    if (isOutdated(localHello, hello)) return this.#handler!.onSuperseded(hello.history!);
+    if (isOutdated(localHello, hello)) return this.#handler!.onSuperseded(hello.clusterEpoch!);
     const { remembered, memberId } = hello;
     if (validateHello(hello, localHello) !== undefined) return;
     if (memberId !== id) this.#handler!.onMemberFound?.(memberId, peerAddress);
@@ -494,13 +497,13 @@ export class SocketTransport implements Transport {
       ? CONNECTION_CLOSED_MESSAGE
       : validateClaimedIdentity(request, caller);
     if (error !== undefined) return respond({ code: status.PERMISSION_DENIED, details: error });
-    const [history, handler] = [this.#clusterEpoch, this.#handler];
-    if (history === undefined || handler === undefined)
+    const [clusterEpoch, handler] = [this.#clusterEpoch, this.#handler];
+    if (clusterEpoch === undefined || handler === undefined)
       return respond({
         code: status.UNAVAILABLE,
         details: 'this member does not belong to a cluster yet',
       });
-    const context = { from: call.getPeer(), authMethod: caller?.authMethod, history, handler };
+    const context = { from: call.getPeer(), authMethod: caller?.authMethod, clusterEpoch, handler };
     handleJoinRequest(request, context, respond);
   }
 

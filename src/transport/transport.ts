@@ -162,10 +162,10 @@ export function validateHello(
   }
   if (haveDifferentClusterNames(hello, localHello))
     return `cluster name mismatch: remote ${hello.cluster}, local ${localHello.cluster}`;
-  const isEpochMissing = hello.history === undefined || localHello.history === undefined;
-  if (isEpochMissing || !isSameEpoch(hello.history, localHello.history)) {
+  const isEpochMissing = hello.clusterEpoch === undefined || localHello.clusterEpoch === undefined;
+  if (isEpochMissing || !isSameEpoch(hello.clusterEpoch, localHello.clusterEpoch)) {
     const [remoteEpoch, localEpoch] = [hello, localHello].map(
-      ({ history }) => history && formatEpochToken(history),
+      ({ clusterEpoch }) => clusterEpoch && formatEpochToken(clusterEpoch),
     );
     return `cluster ID or epoch mismatch: remote ${remoteEpoch ?? '(none)'}, local ${localEpoch ?? '(none)'}`;
   }
@@ -205,8 +205,10 @@ function haveDifferentClusterNames({ cluster }: PeerHello, other: PeerHello): bo
  * names must match, because a restored copy may be tested under another name.
  */
 export function isOutdated(hello: PeerHello, other: PeerHello): boolean {
-  if (hello.history === undefined || other.history === undefined) return false;
-  return !haveDifferentClusterNames(hello, other) && isLaterEpoch(other.history, hello.history);
+  if (hello.clusterEpoch === undefined || other.clusterEpoch === undefined) return false;
+  return (
+    !haveDifferentClusterNames(hello, other) && isLaterEpoch(other.clusterEpoch, hello.clusterEpoch)
+  );
 }
 
 /** Drops Raft messages whose sender is not `from` or whose recipient is not `to`. */

@@ -9,19 +9,19 @@ import { ActiveConfirmDialog } from './confirm-dialog.js';
 import { ErrorBanners } from './error-banners.js';
 import { EventsPage } from './events.js';
 import { SearchPage } from './find.js';
-import { OverviewPage, problemCount } from './overview.js';
+import { issueCount, OverviewPage } from './overview.js';
 import { currentRoute, type Page } from './router.js';
 import { ServicePage } from './service.js';
 import { ServicesPage } from './services.js';
 import { SignIn } from './sign-in.js';
 import { ToastList } from './toasts.js';
-import { ValuesPage } from './values.js';
+import { TreePage } from './tree.js';
 import { canAct, frame, isLive, viewError } from './view-feed.js';
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',
   services: 'Services',
-  values: 'Tree',
+  tree: 'Tree',
   events: 'Events',
   cluster: 'Cluster',
   find: 'Search',
@@ -31,21 +31,21 @@ export function App() {
   const { page, names } = currentRoute.value;
   const routePath = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
-  const problems = problemCount.value;
+  const issues = issueCount.value;
   // Update the tab title together with the page. `useEffect` would wait for an animation frame,
   // which is late on a busy machine.
   useLayoutEffect(() => {
     const pageTitle = names.at(-1) ?? PAGE_TITLES[page];
-    const count = problems > 0 ? `(${problems}) ` : '';
+    const count = issues > 0 ? `(${issues}) ` : '';
     document.title = count + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
-    showIcon(problems > 0);
-  }, [routePath, cluster, problems]);
+    showIcon(issues > 0);
+  }, [routePath, cluster, issues]);
   // Scroll to the top when the route changes, but not when the current view updates.
   useLayoutEffect(() => scrollTo(0, 0), [routePath]);
   const mustSignIn = viewError.value?.code === 'UNAUTHENTICATED';
   // Without a leader, the member serves its last known state, which may be stale.
   const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
-  const staleClass = isStale ? (isLive.value ? 'old heard' : 'old') : '';
+  const staleClass = isStale ? (isLive.value ? 'old connected' : 'old') : '';
   return (
     <>
       <button type="button" class="skip" onClick={() => document.getElementById('main')!.focus()}>
@@ -67,8 +67,8 @@ const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!;
 const normalIconHref = icon.getAttribute('href')!;
 
 /** Switches the favicon, so that a tab with a problem stands out among many. */
-function showIcon(hasProblem: boolean): void {
-  const href = hasProblem ? icon.dataset.alarm! : normalIconHref;
+function showIcon(hasIssue: boolean): void {
+  const href = hasIssue ? icon.dataset.alert! : normalIconHref;
   if (icon.getAttribute('href') !== href) icon.href = href;
 }
 
@@ -78,7 +78,7 @@ function Contents() {
   if (page === 'services' && names.length > 0)
     return <ServicePage key={names[0]} name={names[0]!} />;
   if (page === 'services') return <ServicesPage />;
-  if (page === 'values') return <ValuesPage />;
+  if (page === 'tree') return <TreePage />;
   if (page === 'events') return <EventsPage />;
   if (page === 'cluster') return <ClusterPage />;
   return <SearchPage />;

@@ -16,7 +16,7 @@ import { frame, isLive, lastContactTime, retryNow, viewError } from './view-feed
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
   ['overview', 'Overview'],
   ['services', 'Services'],
-  ['values', 'Tree'],
+  ['tree', 'Tree'],
   ['events', 'Events'],
   ['cluster', 'Cluster'],
 ];
@@ -42,7 +42,7 @@ export function TopBar() {
   const { cluster = '', namespace = '' } = frame.value ?? {};
   return (
     <header class="bar">
-      <a class="where" href={buildHref('overview')}>
+      <a class="cluster-name" href={buildHref('overview')}>
         <b>{cluster || 'Rollcall'}</b>
         {namespace !== '' && (
           <span class={namespace === 'default' ? 'wide' : ''}> {namespace}</span>
@@ -106,9 +106,9 @@ function ConnectionStatus() {
     );
   }
   if (viewError.value !== undefined) return null;
-  if (lastContactTime.value === 0) return <p class="live asking">Connecting …</p>;
+  if (lastContactTime.value === 0) return <p class="live connecting">Connecting …</p>;
   return (
-    <p class="live not">
+    <p class="live disconnected">
       <i />
       {isLive.value ? 'No leader' : 'Not live'}
     </p>
@@ -136,7 +136,7 @@ function Menu() {
     addEventListener('pointerdown', close);
     return () => removeEventListener('pointerdown', close);
   }, []);
-  const { who = '', may } = frame.value ?? {};
+  const { actor = '', may } = frame.value ?? {};
   const signOut = async () => {
     // Clear the session key even if the member is unreachable, since the session is unusable
     // without it.
@@ -157,9 +157,9 @@ function Menu() {
         <Icon name="more" />
       </summary>
       <div class="card">
-        {who !== '' && (
+        {actor !== '' && (
           <p>
-            <b>{formatActor(who)}</b>
+            <b>{formatActor(actor)}</b>
             <br />
             <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
             <button type="button" onClick={signOut}>

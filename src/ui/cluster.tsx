@@ -13,17 +13,17 @@ import { useView } from './view-feed.js';
 export function ClusterPage() {
   const { view } = useView('cluster', {});
   if (view === undefined) return <Loading />;
-  const { members, survival, sessionsInAll, nodes, watches } = view;
-  const unhealthy = members.filter(({ isWell }) => !isWell);
+  const { members, failureTolerance, totalSessions, nodes, watches } = view;
+  const unhealthy = members.filter(({ isHealthy }) => !isHealthy);
   return (
     <>
-      <div class="head of-members">
+      <div class="head cluster-head">
         <h1>Cluster</h1>
-        <p class={unhealthy.length > 0 ? 'survival ill' : 'survival'}>
-          <Icon name={unhealthy.length > 0 ? 'risk' : 'well'} /> {survival}
+        <p class={unhealthy.length > 0 ? 'tolerance unhealthy' : 'tolerance'}>
+          <Icon name={unhealthy.length > 0 ? 'risk' : 'healthy'} /> {failureTolerance}
         </p>
       </div>
-      {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
+      {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       <ul class="members">
         {members.map((member) => (
           <MemberCard key={member.name} member={member} />
@@ -38,8 +38,8 @@ export function ClusterPage() {
       )}
       <dl class="numbers">
         <Stat
-          name={sessionsInAll === 1 ? 'session' : 'sessions'}
-          value={formatInteger(sessionsInAll)}
+          name={totalSessions === 1 ? 'session' : 'sessions'}
+          value={formatInteger(totalSessions)}
         />
         <Stat name="nodes" value={formatInteger(nodes)} />
         <Stat name="watches on this member" value={formatInteger(watches)} />
@@ -97,14 +97,14 @@ function RecoveryHelp({ view }: { readonly view: ClusterView }) {
 }
 
 function MemberCard({ member }: { readonly member: MemberRow }) {
-  const { name, address, role, isWell, trouble, version, behind } = member;
+  const { name, address, role, isHealthy, issue, version, behind } = member;
   return (
-    <li class={`card ${isWell ? '' : 'ill'}`}>
+    <li class={`card ${isHealthy ? '' : 'unhealthy'}`}>
       <h2>
-        <Icon name={isWell ? 'well' : 'broken'} />
+        <Icon name={isHealthy ? 'healthy' : 'broken'} />
         {name} <span>{role}</span>
       </h2>
-      {trouble !== '' && <p class="trouble">{trouble}</p>}
+      {issue !== '' && <p class="trouble">{issue}</p>}
       <p class="faint">
         <span class="code">{address}</span>
         <br />
@@ -117,7 +117,7 @@ function MemberCard({ member }: { readonly member: MemberRow }) {
 }
 
 function Sessions({ view }: { readonly view: ClusterView }) {
-  const { sessions, sessionsInAll, frame } = view;
+  const { sessions, totalSessions, frame } = view;
   if (sessions === undefined) return null;
   if (sessions.length === 0) return <p class="faint">There are no sessions.</p>;
   return (
@@ -132,7 +132,7 @@ function Sessions({ view }: { readonly view: ClusterView }) {
             <th class="wide">Opened</th>
             <th class="number">Owns</th>
             <th>
-              <span class="aloud">Actions</span>
+              <span class="visually-hidden">Actions</span>
             </th>
           </tr>
         </thead>
@@ -149,10 +149,14 @@ function Sessions({ view }: { readonly view: ClusterView }) {
                 <Age of={session.opened} key={session.opened} /> ago
               </td>
               <td class="number">{formatCount(session.nodes, 'node')}</td>
-              <td class="does">
+              <td class="actions">
                 {frame.may.operate && (
                   <ActionButton onClick={() => confirmRevokeSession(session)}>
-                    Revoke<span class="aloud"> the session of {session.label || session.name}</span>
+                    Revoke
+                    <span class="visually-hidden">
+                      {' '}
+                      the session of {session.label || session.name}
+                    </span>
                   </ActionButton>
                 )}
               </td>
@@ -160,9 +164,9 @@ function Sessions({ view }: { readonly view: ClusterView }) {
           ))}
         </tbody>
       </table>
-      {sessionsInAll > sessions.length && (
+      {totalSessions > sessions.length && (
         <p class="pages">
-          {formatInteger(sessions.length)} of {formatInteger(sessionsInAll)}.{' '}
+          {formatInteger(sessions.length)} of {formatInteger(totalSessions)}.{' '}
           <code>rollcall sessions</code> lists all of them.
         </p>
       )}

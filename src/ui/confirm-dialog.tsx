@@ -133,7 +133,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
             {isSubmitting.value ? 'Applying …' : button}
           </button>
         </div>
-        <p class="as-command">Equivalent command</p>
+        <p class="command-label">Equivalent command</p>
         <Command text={dialog.command(inputs)} />
       </form>
     </dialog>
@@ -166,7 +166,7 @@ function DialogError({ apiError }: { readonly apiError: ApiError }) {
     retryNow();
   };
   return (
-    <p class="refused" role="alert">
+    <p class="error" role="alert">
       <Icon name="risk" />
       {apiError.isOutcomeUnknown ? (
         <span>

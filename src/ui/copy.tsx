@@ -27,9 +27,9 @@ export function CopyButton({ text, description, label = 'Copy' }: CopyButtonProp
   };
   return (
     <button type="button" class="quiet copy" ref={button} onClick={copy}>
-      <Icon name={isCopied.value ? 'well' : 'copy'} />
+      <Icon name={isCopied.value ? 'healthy' : 'copy'} />
       <span aria-live="polite">{isCopied.value ? 'Copied' : label}</span>
-      <span class="aloud"> {description}</span>
+      <span class="visually-hidden"> {description}</span>
     </button>
   );
 }
@@ -49,7 +49,7 @@ async function copyText(text: string, anchor: HTMLElement): Promise<void> {
 function copyBySelection(text: string, anchor: HTMLElement): void {
   const field = document.createElement('textarea');
   field.value = text;
-  field.className = 'aloud';
+  field.className = 'visually-hidden';
   anchor.after(field);
   field.select();
   document.execCommand('copy');

@@ -51,12 +51,12 @@ function PairLine({ pair }: { readonly pair: LinePair }) {
   return (
     <div>
       <DiffSide line={old} kind={isSame ? 'same' : 'old'} />
-      <DiffSide line={newLine} kind={isSame ? 'same again' : 'new'} />
+      <DiffSide line={newLine} kind={isSame ? 'same duplicate' : 'new'} />
     </div>
   );
 }
 
-const DIFF_MARKERS = { same: ' ', 'same again': ' ', old: '−', new: '+' } as const;
+const DIFF_MARKERS = { same: ' ', 'same duplicate': ' ', old: '−', new: '+' } as const;
 
 interface DiffSideProps {
   readonly line: Line | undefined;

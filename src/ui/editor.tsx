@@ -3,7 +3,7 @@
  * the node first, its change is shown as a conflict and is never overwritten.
  */
 import { signal } from '@preact/signals';
-import type { ValuesView } from '../model/ui-views.js';
+import type { TreeView } from '../model/ui-views.js';
 import { formatActor } from './actor-name.js';
 import { DiffView } from './diff-view.js';
 import { Icon } from './status-icons.js';
@@ -50,7 +50,7 @@ addEventListener('beforeunload', (event) => {
   if ([...drafts.value.values()].some(isChanged)) event.preventDefault();
 });
 
-export function Editor({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
+export function Editor({ view, draft }: { readonly view: TreeView; readonly draft: Draft }) {
   const { path, value } = view;
   const { text, lineEndings, base } = draft;
   const jsonError = looksLikeJson(text) ? validateJson(text) : undefined;
@@ -68,7 +68,7 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
     <section class="card editor">
       {hasConflict && <ConflictNotice view={view} draft={draft} />}
       <label>
-        <span class="aloud">New value of {path}</span>
+        <span class="visually-hidden">New value of {path}</span>
         <textarea
           class="code"
           spellcheck={false}
@@ -80,7 +80,7 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
       <div class="buttons">
         {looksLikeJson(text) && (
           <p class="check" role="status">
-            <Icon name={jsonError === undefined ? 'well' : 'risk'} />
+            <Icon name={jsonError === undefined ? 'healthy' : 'risk'} />
             {jsonError ?? 'Valid JSON'}
           </p>
         )}
@@ -105,12 +105,12 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
   );
 }
 
-function ConflictNotice({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
+function ConflictNotice({ view, draft }: { readonly view: TreeView; readonly draft: Draft }) {
   const { path, value } = view;
-  const author = formatActor(value?.who ?? '') || 'Another client';
+  const author = formatActor(value?.actor ?? '') || 'Another client';
   if (value === undefined) {
     return (
-      <div class="refused" role="alert">
+      <div class="error" role="alert">
         <Icon name="risk" />
         <p>
           <b>{path} was deleted while you were editing.</b> Your draft has been kept.{' '}
@@ -123,7 +123,7 @@ function ConflictNotice({ view, draft }: { readonly view: ValuesView; readonly d
   }
   const { text = '', revision, version } = value;
   return (
-    <div class="refused overtaken" role="alert">
+    <div class="error conflict" role="alert">
       <Icon name="risk" />
       <div>
         <p>

@@ -19,9 +19,9 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   delete: 'gone',
   suspect: 'suspect',
   drain: 'draining',
-  change: 'act',
-  settings: 'act',
-  access: 'act',
+  change: 'edit',
+  settings: 'edit',
+  access: 'edit',
   leader: 'cluster',
   warning: 'risk',
   error: 'broken',
@@ -42,7 +42,7 @@ export function EventList({ list, subject }: EventListProps) {
   zone.value;
   let day = 'today';
   return (
-    <div class="happenings" ref={containerRef}>
+    <div class="event-list" ref={containerRef}>
       {updateNotice}
       <ol>
         {rows.map(({ row }) => {
@@ -58,7 +58,7 @@ export function EventList({ list, subject }: EventListProps) {
 
 type EventItemProps = EventRow & { readonly day: string | undefined };
 
-function EventItem({ time, kind, text, who, why, place, day }: EventItemProps) {
+function EventItem({ time, kind, text, actor, reason, route, day }: EventItemProps) {
   return (
     <li>
       {day && <h3>{day}</h3>}
@@ -67,16 +67,16 @@ function EventItem({ time, kind, text, who, why, place, day }: EventItemProps) {
       <b class="kind">{kind}</b>
       <span class="text">
         <bdi>{text}</bdi>
-        {(who || why) && (
+        {(actor || reason) && (
           <span class="faint">
-            {who && <> by {formatActor(who)}</>}
-            {why && <>: “{why}”</>}
+            {actor && <> by {formatActor(actor)}</>}
+            {reason && <>: “{reason}”</>}
           </span>
         )}
       </span>
-      {place && (
-        <a href={routeToHref(place)}>
-          Details<span class="aloud"> of {text}</span>
+      {route && (
+        <a href={routeToHref(route)}>
+          Details<span class="visually-hidden"> of {text}</span>
           <Icon name="next" />
         </a>
       )}

@@ -13,7 +13,7 @@ import { useView } from './view-feed.js';
 
 const KINDS = [
   ['', 'all events'],
-  ['people', 'operator actions'],
+  ['audit', 'operator actions'],
   ['instances', 'instances'],
   ['members', 'members'],
 ] as const;
@@ -22,7 +22,7 @@ export function EventsPage() {
   const { kind = '', find = '', before = '' } = currentRoute.value.query;
   const { view } = useView('events', { kind, find, before });
   if (view === undefined) return <Loading />;
-  const { happenings, silent, since, hasMore, unseen } = view;
+  const { events, unreachableMembers, since, hasMore, accessNotice } = view;
   return (
     <>
       <div class="head">
@@ -35,27 +35,25 @@ export function EventsPage() {
         <Filter label="Filter by name, host or actor" />
         <QuerySelect label="Show" name="kind" options={KINDS} />
       </div>
-      {silent.length > 0 && (
-        <p class="refused">
+      {unreachableMembers.length > 0 && (
+        <p class="error">
           <Icon name="risk" />
-          {silent.join(', ')} did not respond: some events may be missing.
+          {unreachableMembers.join(', ')} did not respond: some events may be missing.
         </p>
       )}
-      {unseen !== '' && <p class="faint">{unseen}</p>}
-      {happenings.length === 0 ? (
+      {accessNotice !== '' && <p class="faint">{accessNotice}</p>}
+      {events.length === 0 ? (
         <p class="empty">
           <b>{find === '' ? 'No recent events.' : `Nothing matches “${find}”.`}</b>{' '}
           {(find !== '' || kind !== '') && <a href={buildHref('events')}>Show all events</a>}
         </p>
       ) : (
-        <EventList list={happenings} subject={`${kind} ${find} ${before}`} />
+        <EventList list={events} subject={`${kind} ${find} ${before}`} />
       )}
       <p class="pages">
         {before !== '' && <a href={buildHref('events', [], { kind, find })}>Latest</a>}
         {hasMore && (
-          <a
-            href={buildHref('events', [], { kind, find, before: String(happenings.at(-1)!.time) })}
-          >
+          <a href={buildHref('events', [], { kind, find, before: String(events.at(-1)!.time) })}>
             Earlier
           </a>
         )}

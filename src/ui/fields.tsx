@@ -62,7 +62,7 @@ export function FileButton({ text, ariaLabel, onFile }: FileButtonProps) {
       {text}
       <input
         type="file"
-        class="aloud"
+        class="visually-hidden"
         aria-label={ariaLabel}
         disabled={!canAct.value}
         onChange={({ currentTarget }) => {

@@ -28,11 +28,11 @@ export function SearchPage() {
     );
   }
   if (view === undefined) return <Loading />;
-  const { services, instances, gone, values, happenings } = view;
+  const { services, instances, departures, values, events } = view;
   const { cluster, namespace } = view.frame;
-  const isEmpty = [services, instances, gone, values, happenings].every((list) => !list.length);
+  const isEmpty = [services, instances, departures, values, events].every((list) => !list.length);
   return (
-    <div class={isPrevious ? 'results earlier' : 'results'}>
+    <div class={isPrevious ? 'results outdated' : 'results'}>
       <h1>
         <bdi>{text}</bdi>
       </h1>
@@ -69,13 +69,13 @@ export function SearchPage() {
       <Links
         title="Nodes"
         links={values.map((path) => {
-          return { text: path, href: buildHref('values', splitPath(path)), icon: 'values' };
+          return { text: path, href: buildHref('tree', splitPath(path)), icon: 'tree' };
         })}
       />
-      {happenings.length > 0 && (
+      {events.length > 0 && (
         <section>
           <h2>Events</h2>
-          <EventList list={happenings} subject={text} />
+          <EventList list={events} subject={text} />
         </section>
       )}
     </div>
@@ -83,12 +83,12 @@ export function SearchPage() {
 }
 
 function DepartedInstances({ view }: { readonly view: SearchView }) {
-  if (view.gone.length === 0) return null;
+  if (view.departures.length === 0) return null;
   return (
     <section>
       <h2>Departed instances</h2>
-      <ul class="left">
-        {view.gone.map(({ service, id, address, port, time, text }) => (
+      <ul class="departures">
+        {view.departures.map(({ service, id, address, port, time, text }) => (
           <li key={`${service}/${id}`}>
             <Icon name="gone" />
             <div>
@@ -119,7 +119,7 @@ function Links({ title, links }: { readonly title: string; readonly links: reado
   return (
     <section>
       <h2>{title}</h2>
-      <ul class="found">
+      <ul class="matches">
         {links.map(({ text, href, icon, detail }) => (
           <li key={text}>
             <Icon name={icon} />

@@ -15,7 +15,7 @@ import type {
 import { formatCount, formatInteger, formatPercent, formatRate } from './numbers.js';
 import { Icon, type IconName } from './status-icons.js';
 
-const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
+const LEVELS = { healthy: 'healthy', degraded: 'risk', down: 'broken' } as const;
 
 /**
  * Returns the icon name and CSS class for a service's health. An idle service gets no check mark.
@@ -57,15 +57,16 @@ export function getVisibleCounts(
 interface CallStatsProps {
   readonly calls: CallStatsSummary | undefined;
   /** The members that did not return their call statistics. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
 }
 
-export function CallStatsPanel({ calls, silent }: CallStatsProps) {
-  const missingNotice = silent.length > 0 && (
-    <p class="refused">
+export function CallStatsPanel({ calls, unreachableMembers }: CallStatsProps) {
+  const missingNotice = unreachableMembers.length > 0 && (
+    <p class="error">
       <Icon name="risk" />
-      {silent.join(' and ')} {silent.length === 1 ? 'is' : 'are'} not responding. Calls reported to{' '}
-      {silent.length === 1 ? 'it' : 'them'} are not included.
+      {unreachableMembers.join(' and ')} {unreachableMembers.length === 1 ? 'is' : 'are'} not
+      responding. Calls reported to {unreachableMembers.length === 1 ? 'it' : 'them'} are not
+      included.
     </p>
   );
   if (calls === undefined) {

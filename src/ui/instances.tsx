@@ -37,16 +37,16 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
   const { find, state, group = '' } = currentRoute.value.query;
   const subject = `${view.service.name} ${find} ${state}`;
   const { rows, updateNotice } = useStableList(tableRef, view.instances, ({ id }) => id, subject);
-  const gone = view.gone.filter(({ isBack }) => !isBack);
+  const departures = view.departures.filter(({ hasReturned }) => !hasReturned);
   const isFiltered = view.matching < view.service.instances;
   if (rows.length === 0 && isFiltered) return <NoMatchNotice service={view.service} />;
-  if (rows.length === 0 && gone.length === 0) return null;
+  if (rows.length === 0 && departures.length === 0) return null;
   const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
   const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
   return (
     <>
       {updateNotice}
-      <table ref={tableRef} class={isPrevious ? 'earlier' : ''}>
+      <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
         <thead>
           <tr>
             <th>State</th>
@@ -58,16 +58,16 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
             {hasCalls && <th class="wide number">Failed</th>}
             {hasCalls && <th class="wide number">p99</th>}
             <th>
-              <span class="aloud">Actions</span>
+              <span class="visually-hidden">Actions</span>
             </th>
           </tr>
         </thead>
-        {!isFiltered && group === '' && gone.length > 0 && (
+        {!isFiltered && group === '' && departures.length > 0 && (
           <tbody>
-            {gone.map((departure) => (
+            {departures.map((departure) => (
               <DepartedRow
                 key={`${departure.id} ${departure.time}`}
-                gone={departure}
+                departures={departure}
                 view={view}
                 hasCalls={hasCalls}
               />
@@ -85,11 +85,11 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
                 </th>
               </tr>
             )}
-            {groupRows.map(({ row, isGone }) => (
+            {groupRows.map(({ row, isRemoved }) => (
               <InstanceTableRow
                 key={row.id}
                 row={row}
-                isGone={isGone}
+                isRemoved={isRemoved}
                 view={view}
                 hasCalls={hasCalls}
               />
@@ -132,7 +132,7 @@ function groupRowsBy(rows: Rows, by: Grouping): Map<string, Rows> {
 }
 
 function formatGroupSummary(rows: Rows): string {
-  const up = rows.filter(({ row, isGone }) => isHealthyRow(row) && !isGone).length;
+  const up = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
   return `${up} of ${rows.length} UP`;
 }
 
@@ -141,7 +141,7 @@ function formatGroupSummary(rows: Rows): string {
  * maintenance.
  */
 function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows: Rows }) {
-  const drainable = rows.filter(({ row, isGone }) => !isGone && row.override === undefined);
+  const drainable = rows.filter(({ row, isRemoved }) => !isRemoved && row.override === undefined);
   if (drainable.length < 2) return null;
   const instances = drainable.map(({ row }) => row);
   return (
@@ -158,11 +158,11 @@ interface RowContext {
 }
 
 function DepartedRow({
-  gone,
+  departures,
   view,
   hasCalls,
-}: RowContext & { readonly gone: DepartedInstanceRow }) {
-  const { id, address, port, time, reason } = gone;
+}: RowContext & { readonly departures: DepartedInstanceRow }) {
+  const { id, address, port, time, reason } = departures;
   return (
     <tr class="gone">
       <td>
@@ -176,9 +176,9 @@ function DepartedRow({
       <td colSpan={hasCalls ? 5 : 3} class="wide">
         {reason} <Moment at={time} />
       </td>
-      <td class="does">
-        <a href={buildHref('services', [view.service.name], { tab: 'left' })}>
-          Why<span class="aloud"> did {id} leave</span>
+      <td class="actions">
+        <a href={buildHref('services', [view.service.name], { tab: 'departures' })}>
+          Why<span class="visually-hidden"> did {id} leave</span>
           <Icon name="next" />
         </a>
       </td>
@@ -186,15 +186,15 @@ function DepartedRow({
   );
 }
 
-function InstanceTableRow({ row, isGone, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
+function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
   const { id, state, isSuspect, address, port, zone, version, joined, calls } = row;
   const isOpen = currentRoute.value.query.open === id;
   return (
     <>
-      <tr class={isGone ? 'gone' : `is-${state}`}>
+      <tr class={isRemoved ? 'gone' : `is-${state}`}>
         <td>
-          <Icon name={isGone ? 'gone' : isSuspect ? 'suspect' : ICON_BY_STATE[state]} />
-          {isGone ? 'gone' : isSuspect ? 'SUSPECT' : state}
+          <Icon name={isRemoved ? 'gone' : isSuspect ? 'suspect' : ICON_BY_STATE[state]} />
+          {isRemoved ? 'gone' : isSuspect ? 'SUSPECT' : state}
         </td>
         <th scope="row">
           <button
@@ -216,7 +216,7 @@ function InstanceTableRow({ row, isGone, view, hasCalls }: RowContext & StableRo
         </td>
         {hasCalls && <td class="wide number">{calls && formatPercent(calls.failedShare)}</td>}
         {hasCalls && <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>}
-        <td class="does">{!isGone && <RowActions row={row} view={view} />}</td>
+        <td class="actions">{!isRemoved && <RowActions row={row} view={view} />}</td>
       </tr>
       {isOpen && (
         <tr class="opened">
@@ -231,11 +231,11 @@ function InstanceTableRow({ row, isGone, view, hasCalls }: RowContext & StableRo
 
 /** Shows who set an instance's override, why, and until when. */
 function OverrideNote({ override }: { readonly override: NonNullable<InstanceRow['override']> }) {
-  const { action, who, why, until } = override;
+  const { action, actor, reason, until } = override;
   return (
-    <p class="word-of">
-      {action === 'drain' ? 'drained' : 'blocked'} by {formatActor(who)}
-      {why && <>: “{why}”</>}
+    <p class="override-note">
+      {action === 'drain' ? 'drained' : 'blocked'} by {formatActor(actor)}
+      {reason && <>: “{reason}”</>}
       {until > 0 && (
         <>
           , until <Moment at={until} key={until} />
@@ -252,13 +252,13 @@ function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: S
   if (override !== undefined) {
     return (
       <ActionButton onClick={() => void undrain(service.name, [id])}>
-        Undrain<span class="aloud"> {id}</span>
+        Undrain<span class="visually-hidden"> {id}</span>
       </ActionButton>
     );
   }
   return (
     <ActionButton onClick={() => confirmDrain(service, [row])}>
-      Drain<span class="aloud"> {id}</span>
+      Drain<span class="visually-hidden"> {id}</span>
     </ActionButton>
   );
 }
@@ -274,7 +274,7 @@ function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly vi
   };
   return (
     <div class="details">
-      <dl class="facts">
+      <dl class="properties">
         <DetailItem name="Address" text={`${address}:${port}`} canCopy />
         <DetailItem name="URL" text={url} canCopy />
         <DetailItem name="Zone" text={zone} />

@@ -20,31 +20,31 @@ import { useView, viewError } from './view-feed.js';
 const TIMELINE_WINDOW_MS = 15 * 60_000;
 
 /** The number of problems while the Overview page is shown, for the tab title and favicon. */
-export const problemCount = signal(0);
+export const issueCount = signal(0);
 
 export function OverviewPage() {
   const { view } = useView('overview', {});
-  const problems = view?.problemsInAll ?? 0;
+  const issues = view?.totalIssues ?? 0;
   useLayoutEffect(() => {
-    problemCount.value = problems;
+    issueCount.value = issues;
     return () => {
-      problemCount.value = 0;
+      issueCount.value = 0;
     };
-  }, [problems]);
+  }, [issues]);
   if (view === undefined) return <Loading />;
   if (view.services === 0) return <GettingStarted view={view} />;
   return (
     <>
-      <h1 class="aloud">Overview</h1>
-      {view.problems.length === 0 ? <AllHealthy view={view} /> : <Problems view={view} />}
-      <div class="two">
+      <h1 class="visually-hidden">Overview</h1>
+      {view.issues.length === 0 ? <AllHealthy view={view} /> : <Issues view={view} />}
+      <div class="two-columns">
         <section class="card">
           <h2>Instances</h2>
           <InstanceStateBar counts={view.counts} />
         </section>
         <section class="card">
           <h2>Calls</h2>
-          <CallStatsPanel calls={view.calls} silent={view.callsSilent} />
+          <CallStatsPanel calls={view.calls} unreachableMembers={view.callsUnreachableMembers} />
         </section>
       </div>
       <section>
@@ -56,12 +56,12 @@ export function OverviewPage() {
           </a>
         </div>
         <Timeline view={view} />
-        {view.happenings.length === 0 ? (
+        {view.events.length === 0 ? (
           <p class="faint">No registrations, departures or operator actions.</p>
         ) : (
-          <EventList list={view.happenings} subject="overview" />
+          <EventList list={view.events} subject="overview" />
         )}
-        {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
+        {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       </section>
     </>
   );
@@ -74,63 +74,63 @@ export function OverviewPage() {
 export function Loading() {
   const { page, names } = currentRoute.value;
   // The error itself is shown in a banner above.
-  if (viewError.value !== undefined) return <h1 class="refused-place">{names.at(-1) ?? page}</h1>;
+  if (viewError.value !== undefined) return <h1 class="error-title">{names.at(-1) ?? page}</h1>;
   return <div class="loading" role="status" aria-label="Loading" />;
 }
 
 function AllHealthy({ view }: { readonly view: OverviewView }) {
-  const { services, survival } = view;
+  const { services, failureTolerance } = view;
   return (
-    <section class="verdict well">
-      <Icon name="well" />
+    <section class="summary healthy">
+      <Icon name="healthy" />
       <div>
         <h2>
           {services === 1
             ? 'The only service is healthy.'
             : `All ${formatInteger(services)} services are healthy.`}
         </h2>
-        <p>{survival}</p>
+        <p>{failureTolerance}</p>
       </div>
     </section>
   );
 }
 
-const isMemberProblem = ({ cause }: HealthIssue): boolean => cause.startsWith('cluster');
+const isMemberIssue = ({ cause }: HealthIssue): boolean => cause.startsWith('cluster');
 
-function Problems({ view }: { readonly view: OverviewView }) {
+function Issues({ view }: { readonly view: OverviewView }) {
   return (
-    <section class="problems" aria-label={formatCount(view.problems.length, 'problem')}>
-      {view.problems.map((problem) => (
-        <ProblemLine key={`${problem.word} ${problem.text.split(' ')[0]}`} problem={problem} />
+    <section class="issues" aria-label={formatCount(view.issues.length, 'problem')}>
+      {view.issues.map((issue) => (
+        <IssueLine key={`${issue.label} ${issue.text.split(' ')[0]}`} issue={issue} />
       ))}
-      {view.problemsInAll > view.problems.length && (
+      {view.totalIssues > view.issues.length && (
         <p>
-          <a href={buildHref('services', [], { problems: 'true' })}>
-            Show all {formatInteger(view.problemsInAll)}
+          <a href={buildHref('services', [], { issues: 'true' })}>
+            Show all {formatInteger(view.totalIssues)}
           </a>
         </p>
       )}
-      {view.survival !== '' && !view.problems.some(isMemberProblem) && (
-        <p class="faint">The Rollcall cluster itself is healthy. {view.survival}</p>
+      {view.failureTolerance !== '' && !view.issues.some(isMemberIssue) && (
+        <p class="faint">The Rollcall cluster itself is healthy. {view.failureTolerance}</p>
       )}
     </section>
   );
 }
 
-function ProblemLine({ problem }: { readonly problem: HealthIssue }) {
-  const { level, word, text, since, cause, causeText } = problem;
+function IssueLine({ issue }: { readonly issue: HealthIssue }) {
+  const { level, label, text, since, cause, causeText } = issue;
   return (
-    <a class={`problem ${level}`} href={routeToHref(cause)}>
+    <a class={`issue ${level}`} href={routeToHref(cause)}>
       <Icon name={level} />
       <div>
         <h2>
           <bdi>{text}</bdi>
         </h2>
         <p>
-          <span class="word">{word}</span> {since > 0 && <Since at={since} />}
+          <span class="label">{label}</span> {since > 0 && <Since at={since} />}
         </p>
       </div>
-      <span class="way">
+      <span class="cause-link">
         {causeText}
         <Icon name="next" />
       </span>
@@ -143,17 +143,17 @@ function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) 
   return (
     <>
       <dl class="numbers">
-        {visibleCounts.map(([key, count, word, icon]) => (
+        {visibleCounts.map(([key, count, label, icon]) => (
           <div key={key} class={`state ${key}`}>
             <dt>
               <Icon name={icon} />
-              {word}
+              {label}
             </dt>
             <dd>
               {key === 'up' ? (
                 formatInteger(count)
               ) : (
-                <a href={buildHref('services', [], { problems: 'true' })}>{formatInteger(count)}</a>
+                <a href={buildHref('services', [], { issues: 'true' })}>{formatInteger(count)}</a>
               )}
             </dd>
           </div>
@@ -182,7 +182,7 @@ const ICONS_BY_SEVERITY: readonly IconName[] = [
   'suspect',
   'down',
   'draining',
-  'act',
+  'edit',
 ];
 
 /**
@@ -224,8 +224,8 @@ function Timeline({ view }: { readonly view: OverviewView }) {
           </text>
         </g>
       ))}
-      {toTimelineMarkers(view.happenings, start).map(({ time, icon, count }) => (
-        <svg key={time} x={toX(time)} y="4" class="mark" aria-hidden="true">
+      {toTimelineMarkers(view.events, start).map(({ time, icon, count }) => (
+        <svg key={time} x={toX(time)} y="4" class="marker" aria-hidden="true">
           <g transform="translate(-8)">
             <Icon name={icon} />
           </g>
@@ -251,7 +251,7 @@ function GettingStarted({ view }: { readonly view: OverviewView }) {
         From code, in Node.js: <code>await connect().register('hello', server)</code>. In any other
         language, use a single gRPC call or a single <code>PUT</code> over HTTP.
       </p>
-      <p class="faint">{view.survival}</p>
+      <p class="faint">{view.failureTolerance}</p>
     </section>
   );
 }

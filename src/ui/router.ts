@@ -1,11 +1,11 @@
 /**
- * The web UI's hash router. The route is the URL fragment, as in `#services/web?tab=left`. It holds
+ * The web UI's hash router. The route is the URL fragment, as in `#services/web?tab=departures`. It holds
  * all view state, so that a link, a new tab or another member shows the same view. Names are
  * untrusted, so each segment is encoded separately.
  */
 import { computed, signal } from '@preact/signals';
 
-const PAGES = ['overview', 'services', 'values', 'events', 'cluster', 'find'] as const;
+const PAGES = ['overview', 'services', 'tree', 'events', 'cluster', 'find'] as const;
 export type Page = (typeof PAGES)[number];
 
 export interface Route {
@@ -67,7 +67,7 @@ addEventListener('hashchange', () => {
 
 export const currentRoute = computed(() => parseRoute(hash.value.slice(1)));
 
-/** Converts a route sent by the member, such as "services/web?tab=left", to a link. */
+/** Converts a route sent by the member, such as "services/web?tab=departures", to a link. */
 export function routeToHref(text: string): string {
   const { page, names, query } = parseRoute(text);
   return buildHref(page, names, query);
@@ -79,10 +79,10 @@ export function routeToHref(text: string): string {
  */
 export function updateQuery(query: Query): void {
   const { page, names, query: currentQuery } = currentRoute.value;
-  navigate(buildHref(page, names, { ...currentQuery, ...query }), { replaces: true });
+  navigate(buildHref(page, names, { ...currentQuery, ...query }), { replace: true });
 }
 
-export function navigate(href: string, { replaces: replace = false } = {}): void {
+export function navigate(href: string, { replace = false } = {}): void {
   if (!replace) {
     location.hash = href;
     return;

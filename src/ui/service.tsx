@@ -19,11 +19,11 @@ export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
   const { view, isPrevious } = useView('service', { name, find, state, tag, zone, from }, name);
   if (view === undefined) return <Loading />;
-  const { service, gone, callers } = view;
+  const { service, departures, callers } = view;
   const level = getHealthLevel(service);
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${formatInteger(service.instances)}`],
-    ['left', `Recent departures ${formatInteger(gone.length)}`],
+    ['departures', `Recent departures ${formatInteger(departures.length)}`],
     ...(callers === undefined
       ? []
       : [['callers', `Callers ${formatInteger(callers.length)}`] as const]),
@@ -53,10 +53,10 @@ export function ServicePage({ name }: { readonly name: string }) {
           </p>
         ))}
       </div>
-      {(service.calls || view.callsSilent.length > 0) && (
+      {(service.calls || view.callsUnreachableMembers.length > 0) && (
         <section class="card">
-          <h2 class="aloud">Calls</h2>
-          <CallStatsPanel calls={service.calls} silent={view.callsSilent} />
+          <h2 class="visually-hidden">Calls</h2>
+          <CallStatsPanel calls={service.calls} unreachableMembers={view.callsUnreachableMembers} />
         </section>
       )}
       <nav class="parts" aria-label={`Sections of ${name}`}>
@@ -70,9 +70,9 @@ export function ServicePage({ name }: { readonly name: string }) {
           </a>
         ))}
       </nav>
-      {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
+      {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} />}
-      {tab === 'left' && <DeparturesTab view={view} />}
+      {tab === 'departures' && <DeparturesTab view={view} />}
       {tab === 'callers' && callers && <CallersTab view={view} />}
       {tab === 'settings' && <SettingsTab view={view} />}
     </>
@@ -153,9 +153,9 @@ function SelectionBar({ view }: { readonly view: ServiceView }) {
 }
 
 function DeparturesTab({ view }: { readonly view: ServiceView }) {
-  const { gone, service } = view;
+  const { departures, service } = view;
   const { name, instances, expected } = service;
-  if (gone.length === 0) {
+  if (departures.length === 0) {
     return (
       <div class="empty">
         <p>
@@ -179,8 +179,8 @@ function DeparturesTab({ view }: { readonly view: ServiceView }) {
     );
   }
   return (
-    <ul class="left">
-      {groupDepartures(gone).map((rows) => (
+    <ul class="departures">
+      {groupDepartures(departures).map((rows) => (
         <DepartureGroup key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
       ))}
     </ul>
@@ -192,19 +192,19 @@ function DeparturesTab({ view }: { readonly view: ServiceView }) {
  * one event.
  */
 function groupDepartures(
-  gone: readonly DepartedInstanceRow[],
+  departures: readonly DepartedInstanceRow[],
 ): readonly (readonly DepartedInstanceRow[])[] {
-  const groups = Map.groupBy(gone, ({ time, reason, who, isBack }) =>
-    [time, reason, who, isBack].join(' '),
+  const groups = Map.groupBy(departures, ({ time, reason, actor, hasReturned }) =>
+    [time, reason, actor, hasReturned].join(' '),
   );
   return [...groups.values()];
 }
 
 function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[] }) {
-  const [{ time, reason, text, who, isBack }] = rows as readonly [DepartedInstanceRow];
+  const [{ time, reason, text, actor, hasReturned }] = rows as readonly [DepartedInstanceRow];
   return (
     <li>
-      <Icon name={isBack ? 'up' : 'gone'} />
+      <Icon name={hasReturned ? 'up' : 'gone'} />
       <div>
         {rows.map(({ id, address, port }) => (
           <h3 key={id}>
@@ -212,14 +212,14 @@ function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[
           </h3>
         ))}
         <p>
-          {isBack && (
+          {hasReturned && (
             <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>
           )}{' '}
           {text}
         </p>
         <p class="faint">
           {reason}, <Moment at={time} /> (<Age of={time} /> ago)
-          {who && <> by {formatActor(who)}</>}
+          {actor && <> by {formatActor(actor)}</>}
         </p>
       </div>
     </li>
@@ -227,13 +227,13 @@ function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[
 }
 
 function CallersTab({ view }: { readonly view: ServiceView }) {
-  const { silent, service, callers } = view;
+  const { unreachableMembers, service, callers } = view;
   return (
     <>
-      {silent.length > 0 && (
-        <p class="refused">
+      {unreachableMembers.length > 0 && (
+        <p class="error">
           <Icon name="risk" />
-          {silent.join(', ')} did not respond: there may be more callers.
+          {unreachableMembers.join(', ')} did not respond: there may be more callers.
         </p>
       )}
       {callers.length === 0 ? (

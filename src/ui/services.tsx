@@ -106,7 +106,7 @@ function ServiceTable({
   return (
     <>
       {updateNotice}
-      <table ref={tableRef} class={isPrevious ? 'earlier' : ''}>
+      <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
         <thead>
           <tr>
             <th>Service</th>
@@ -124,8 +124,8 @@ function ServiceTable({
           </tr>
         </thead>
         <tbody>
-          {rows.map(({ row, isGone }) => (
-            <ServiceTableRow key={row.name} row={row} isGone={isGone} hasCalls={hasCalls} />
+          {rows.map(({ row, isRemoved }) => (
+            <ServiceTableRow key={row.name} row={row} isRemoved={isRemoved} hasCalls={hasCalls} />
           ))}
         </tbody>
       </table>
@@ -157,20 +157,20 @@ function ServiceTable({
 
 function ServiceTableRow({
   row,
-  isGone,
+  isRemoved,
   hasCalls,
 }: StableRow<ServiceRow> & { readonly hasCalls: boolean }) {
   const { name, since, calls } = row;
   const level = getHealthLevel(row);
   return (
-    <tr class={isGone ? 'gone' : level}>
+    <tr class={isRemoved ? 'gone' : level}>
       <th scope="row">
-        <Icon name={isGone ? 'gone' : level} />
+        <Icon name={isRemoved ? 'gone' : level} />
         <a href={buildHref('services', [name])}>
           <bdi>{name}</bdi>
         </a>
       </th>
-      <td>{isGone ? 'no longer listed' : formatHealth(row)}</td>
+      <td>{isRemoved ? 'no longer listed' : formatHealth(row)}</td>
       <td class="wide faint">{since > 0 && <Age of={since} key={since} />}</td>
       {hasCalls && (
         <>

@@ -41,7 +41,7 @@ export function SignIn() {
         />
       </label>
       {errorMessage.value !== '' && (
-        <p class="refused" role="alert">
+        <p class="error" role="alert">
           {errorMessage}
         </p>
       )}

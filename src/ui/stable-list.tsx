@@ -25,7 +25,7 @@ function isUserInteracting(container: HTMLElement | null): boolean {
 
 export interface StableRow<T> {
   readonly row: T;
-  readonly isGone: boolean;
+  readonly isRemoved: boolean;
 }
 
 export interface StableList<T> {
@@ -54,16 +54,16 @@ export function useStableList<T>(
   const rows = isFrozen
     ? previous.current.rows.map(({ row }) => {
         const latest = latestByKey.get(getKey(row));
-        return { row: latest ?? row, isGone: latest === undefined };
+        return { row: latest ?? row, isRemoved: latest === undefined };
       })
-    : list.map((row) => ({ row, isGone: false }));
+    : list.map((row) => ({ row, isRemoved: false }));
   useEffect(() => {
     previous.current = { subject, rows };
   });
   // Subscribe to the clock, to check again every second until the user stops interacting.
   if (isFrozen) clock.value;
-  const shownKeys = new Set(rows.map(({ row }) => getKey(row)));
-  const newRowCount = isFrozen ? list.filter((row) => !shownKeys.has(getKey(row))).length : 0;
+  const visibleKeys = new Set(rows.map(({ row }) => getKey(row)));
+  const newRowCount = isFrozen ? list.filter((row) => !visibleKeys.has(getKey(row))).length : 0;
   const showLatest = () => {
     previous.current = { subject: '', rows: [] };
     clock.value = now();

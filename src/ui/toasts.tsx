@@ -33,8 +33,8 @@ export function ToastList() {
   return (
     <div class="notes" role="status">
       {toasts.value.map((toast) => (
-        <p key={toast} class="said">
-          <Icon name={toast.isError ? 'risk' : 'well'} />
+        <p key={toast} class="toast">
+          <Icon name={toast.isError ? 'risk' : 'healthy'} />
           <span>{toast.text}</span>
           {toast.action && (
             <button

@@ -3,7 +3,7 @@
  * the version that the user saw.
  */
 import { describeSize } from '../format/units.js';
-import type { ValuesView, ValueVersion } from '../model/ui-views.js';
+import type { TreeView, ValueVersion } from '../model/ui-views.js';
 import { apiPath, request } from './api-client.js';
 import { formatCommand } from './commands.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
@@ -13,7 +13,7 @@ import { buildHref, navigate } from './router.js';
 import { decodeUtf8 } from './value-text.js';
 import { frame } from './view-feed.js';
 
-export type Value = NonNullable<ValuesView['value']>;
+export type Value = NonNullable<TreeView['value']>;
 
 export const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '');
 const clusterName = () => frame.value?.cluster ?? '';
@@ -164,7 +164,7 @@ export function confirmReplace(path: string, current: Value, file: File): void {
   });
 }
 
-export function confirmDelete({ path, value, children, hasMore }: ValuesView): void {
+export function confirmDelete({ path, value, children, hasMore }: TreeView): void {
   const name = splitPath(path).at(-1)!;
   const hasChildren = children.length > 0;
   const count = `${children.length}${hasMore ? ' or more' : ''}`;
@@ -211,9 +211,9 @@ async function deleteNode(
     },
   );
   const { nodes } = await response.json();
-  navigate(buildHref('values', splitPath(path).slice(0, -1)));
+  navigate(buildHref('tree', splitPath(path).slice(0, -1)));
   return {
     text: `${formatCount(Number(nodes), 'node')} deleted: ${path}.`,
-    action: { text: 'View history', onClick: () => navigate(buildHref('values', splitPath(path))) },
+    action: { text: 'View history', onClick: () => navigate(buildHref('tree', splitPath(path))) },
   };
 }

@@ -81,7 +81,7 @@ export async function exportValues(path: string): Promise<void> {
     hiddenCount += nodes.filter((node, i) => isHidden(node, nodes[i + 1])).length;
     lines.push(...nodes.filter((node) => !isEphemeral(node)).map(toExportLine));
   }
-  const name = `${splitPath(path).at(-1) ?? frame.value?.cluster ?? 'values'}.jsonl`;
+  const name = `${splitPath(path).at(-1) ?? frame.value?.cluster ?? 'tree'}.jsonl`;
   saveFile(new Blob(lines), name);
   const warning =
     hiddenCount === 0

@@ -3,7 +3,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { describeSize } from '../format/units.js';
-import type { ValuesView, ValueVersion } from '../model/ui-views.js';
+import type { TreeView, ValueVersion } from '../model/ui-views.js';
 import { formatActor } from './actor-name.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
@@ -24,9 +24,9 @@ import {
 } from './value-actions.js';
 import { decodeUtf8, detectLineEndings, formatHexDump } from './value-text.js';
 
-export function ValueCard({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
+export function ValueCard({ view, value }: { readonly view: TreeView; readonly value: Value }) {
   const { path, history } = view;
-  const { version, who, time, why, bytes, revision, mayRead } = value;
+  const { version, actor, time, reason, bytes, revision, mayRead } = value;
   const draft = getDraft(path);
   const fullValue = useFullValue(path, value);
   const isContainerOnly = bytes === 0 && history.length < 2 && view.children.length > 0;
@@ -37,12 +37,12 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
   );
   return (
     <>
-      <p class="facts-line">
+      <p class="metadata">
         Version {version}
-        {who && <>, {formatActor(who)}</>}, <Moment at={time} key={revision} />
-        {why && <>, “{why}”</>}, {describeSize(bytes)}
+        {actor && <>, {formatActor(actor)}</>}, <Moment at={time} key={revision} />
+        {reason && <>, “{reason}”</>}, {describeSize(bytes)}
       </p>
-      <div class="value-and-past">
+      <div class="value-layout">
         {draft !== undefined ? (
           <Editor view={view} draft={draft} />
         ) : (
@@ -68,7 +68,7 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
 }
 
 /** Shows only the actions for a node that has children but no value, as most parent nodes do. */
-function EmptyParentActions({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
+function EmptyParentActions({ view, value }: { readonly view: TreeView; readonly value: Value }) {
   if (!value.mayWrite) return null;
   return (
     <p class="buttons folder">
@@ -109,7 +109,7 @@ function useFullValue(path: string, value: Value): FullValue {
 }
 
 interface ValueContentsProps {
-  readonly view: ValuesView;
+  readonly view: TreeView;
   readonly value: Value;
   readonly fullValue: FullValue;
   readonly comparedVersion: ValueVersion | undefined;
@@ -121,7 +121,7 @@ function ValueContents({ view, value, fullValue, comparedVersion }: ValueContent
   const hasMixedLineEndings = text !== undefined && detectLineEndings(text) === 'mixed';
   return (
     <>
-      <div class="buttons does">
+      <div class="buttons actions">
         {text !== undefined && <CopyButton text={text} description="the value" />}
         <DownloadButton path={path} />
         {value.mayWrite && (text === undefined || hasMixedLineEndings) && (
@@ -173,7 +173,7 @@ function ValueText({ text }: { readonly text: string }) {
         i % 2 === 0 ? (
           segment
         ) : (
-          <span key={`${i} ${segment.length}`} class="blanks" title="trailing whitespace">
+          <span key={`${i} ${segment.length}`} class="trailing-space" title="trailing whitespace">
             {segment}
           </span>
         ),
@@ -202,7 +202,7 @@ function VersionDiff({ path, entry, text }: VersionDiffProps) {
           Version {entry.version}, <Moment at={entry.time} key={entry.revision} />
         </span>
         <span>
-          Current <a href={buildHref('values', splitPath(path))}>Close</a>
+          Current <a href={buildHref('tree', splitPath(path))}>Close</a>
         </span>
       </p>
       {earlierText.value !== undefined && <DiffView before={earlierText.value} after={text} />}
@@ -220,11 +220,11 @@ function DownloadButton({ path }: { readonly path: string }) {
   );
 }
 
-function ValueHistory({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
+function ValueHistory({ view, value }: { readonly view: TreeView; readonly value: Value }) {
   const { path, history } = view;
-  if (history.length === 0) return <aside class="past" />;
+  if (history.length === 0) return <aside class="history" />;
   return (
-    <aside class="past">
+    <aside class="history">
       <h2>History</h2>
       <ol>
         {history.map((entry) => {
@@ -232,31 +232,34 @@ function ValueHistory({ view, value }: { readonly view: ValuesView; readonly val
           return (
             <li key={entry.revision}>
               <p>
-                <b>{entry.version}</b> {formatActor(entry.who) || 'unknown'}{' '}
+                <b>{entry.version}</b> {formatActor(entry.actor) || 'unknown'}{' '}
                 <span class="faint">
                   <Moment at={entry.time} key={entry.revision} />
                 </span>
               </p>
-              {entry.why && <p class="faint">“{entry.why}”</p>}
+              {entry.reason && <p class="faint">“{entry.reason}”</p>}
               {isCurrent ? (
                 <p class="faint">current value</p>
               ) : (
                 value.mayRead && (
                   <p>
                     <a
-                      href={buildHref('values', splitPath(path), {
+                      href={buildHref('tree', splitPath(path), {
                         compare: String(entry.revision),
                       })}
                     >
                       Compare
-                      <span class="aloud"> version {entry.version} with the current value</span>
+                      <span class="visually-hidden">
+                        {' '}
+                        version {entry.version} with the current value
+                      </span>
                     </a>
                     {value.mayWrite && (
                       <ActionButton
                         kind="link"
                         onClick={() => void confirmRestore(path, value, entry)}
                       >
-                        Restore<span class="aloud"> version {entry.version}</span>
+                        Restore<span class="visually-hidden"> version {entry.version}</span>
                       </ActionButton>
                     )}
                   </p>

@@ -13,7 +13,7 @@ import { currentRoute, type Query, withQuery } from './router.js';
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];
 
-/** A member gives a sign of life each second. */
+/** A member sends a heartbeat every second. */
 const LIVENESS_TIMEOUT_MS = 6_000;
 const HIDDEN_SUSPEND_MS = 30_000;
 const RETRY_DELAYS_MS = [100, 1_000, 2_000, 4_000, 5_000];
@@ -134,7 +134,7 @@ async function streamView(viewKey: string, signal: AbortSignal): Promise<void> {
     markReceived();
     for (const { name, data } of events.push(value)) {
       if (name === 'view') storeView(viewKey, data);
-      if (name === 'going') return;
+      if (name === 'shutdown') return;
     }
   }
 }
@@ -177,7 +177,7 @@ tabChannel.onmessage = () => {
 
 function claimStream(): void {
   ownsStream.value = true;
-  tabChannel.postMessage('mine');
+  tabChannel.postMessage('claim');
 }
 
 /**

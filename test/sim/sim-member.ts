@@ -321,12 +321,12 @@ export class SimMember {
     const clock = createProcessTime(process, this.clock);
     const storage = await this.#openStorage({ timer: clock });
     if (process !== this.#process) return;
-    const history = initialEpoch(this.clusterId);
-    const peerTransport = network.join({ self: { id, name }, history });
+    const clusterEpoch = initialEpoch(this.clusterId);
+    const peerTransport = network.join({ self: { id, name }, clusterEpoch });
     const { member } = await assembleMember({
       self: id,
       boot: storage.identity!.boot,
-      history,
+      clusterEpoch,
       storage: this.#decorateStorage(storage),
       transport: this.#decorators.reduce(
         (transport, { transport: wrap }) => wrap?.(transport, this) ?? transport,
@@ -386,8 +386,8 @@ export class SimMember {
     const configuration = { voters: initialMembers, learners: [] };
     const identity = {
       memberId: id,
-      history: initialEpoch(this.clusterId),
-      founders: configuration,
+      clusterEpoch: initialEpoch(this.clusterId),
+      initialConfiguration: configuration,
       version: tuning.maxSupportedVersion,
       boot: 1,
     };

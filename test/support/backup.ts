@@ -48,7 +48,7 @@ export async function* generateBackupBlocks(
   const meta = { snapshot, digest: dirty.digest, time, formatVersion };
   const backupSource = {
     cluster: 'shop',
-    history: initialEpoch(CLUSTER_ID),
+    clusterEpoch: initialEpoch(CLUSTER_ID),
     member: 'r2',
     takenMs: time,
   };

@@ -67,7 +67,7 @@ export class RawLink {
   }
 }
 
-type HelloFields = Pick<PeerHello, 'history' | 'memberId'> & Partial<PeerHello>;
+type HelloFields = Pick<PeerHello, 'clusterEpoch' | 'memberId'> & Partial<PeerHello>;
 
 export function helloFrame(hello: HelloFields): Buffer {
   const defaults = { name: 'b', protocolVersion: PEER_PROTOCOL_VERSION, proof: '' };

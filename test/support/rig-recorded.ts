@@ -127,7 +127,7 @@ export class RecordedTree {
     const query: Query = { type: 'get', path };
     return this.#record({ type: 'read', query, consistency }, async (callOptions) => {
       const node = await this.#tree.get(path, { ...callOptions, consistency });
-      return { type: 'answer', answer: { type: 'node', node }, revision: undefined };
+      return { type: 'queryResult', result: { type: 'node', node }, revision: undefined };
     });
   }
 
@@ -136,8 +136,8 @@ export class RecordedTree {
     return this.#record({ type: 'read', query, consistency }, async (callOptions) => {
       const options = { ...callOptions, consistency, limit: PAGE_SIZE, withData: true };
       const { nodes, next, revision } = await this.#tree.list(path, options);
-      const answer = { type: 'nodes', nodes, more: next !== undefined } as const;
-      return { type: 'answer', answer, revision };
+      const result = { type: 'nodes', nodes, more: next !== undefined } as const;
+      return { type: 'queryResult', result, revision };
     });
   }
 
@@ -226,8 +226,8 @@ function toRecordedFailure(request: RecordedRequest, error: unknown): RecordedRe
     );
   }
   if (request.type === 'read' && code === 'NO_NODE') {
-    const answer = { type: 'nodes', nodes: undefined, more: false } as const;
-    return { type: 'answer', answer, revision: undefined };
+    const result = { type: 'nodes', nodes: undefined, more: false } as const;
+    return { type: 'queryResult', result, revision: undefined };
   }
   return { type: 'failure', code, outcome: error.outcome };
 }

@@ -185,7 +185,7 @@ export class CatalogCache implements CatalogReader<Principal> {
       return new Materializer(
         this.#context,
         principal,
-        create(formatEpochToken(service.status().history)),
+        create(formatEpochToken(service.status().clusterEpoch)),
       );
     });
   }

@@ -30,11 +30,11 @@ export async function verifyBackup(file: string): Promise<void> {
 }
 
 function toSummaryRow({ head, ...counts }: BackupSummary) {
-  const { cluster, history, member, takenMs, meta } = head;
+  const { cluster, clusterEpoch, member, takenMs, meta } = head;
   return {
     cluster,
-    clusterId: history.lineage,
-    generation: history.generation,
+    clusterId: clusterEpoch.clusterId,
+    generation: clusterEpoch.generation,
     revision: meta.snapshot.index,
     time: new Date(takenMs).toISOString(),
     member,

@@ -40,7 +40,7 @@ export async function checkConfig(flags: ServeFlags, output: Output): Promise<vo
   const effectiveSettings =
     ignoredMembersNote === undefined
       ? settings
-      : { ...settings, 'initial-members': dataDirInfo!.founders.voters };
+      : { ...settings, 'initial-members': dataDirInfo!.initialConfiguration.voters };
   const rows = SETTING_NAMES.map((setting) => ({
     setting,
     // Use null for an unset value, so that JSON and YAML output lists every setting.

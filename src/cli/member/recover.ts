@@ -41,7 +41,7 @@ export async function runRecover(dataDirs: readonly string[], flags: RecoverFlag
   const trust = await readPeerAuthFromFlags(flags).catch((error) => {
     throw toRecoverFailure(error, targetDir);
   });
-  const options = { folders: dataDirs, out: targetDir, isDryRun, actor, clock, trust };
+  const options = { dataDirs, out: targetDir, isDryRun, actor, clock, trust };
   const recovery = await recoverCluster(options).catch((error) => {
     throw toRecoverFailure(error, targetDir);
   });
@@ -80,18 +80,21 @@ function getColumns(now: number): readonly Column<DataDirRow>[] {
   ];
 }
 
-function toRows({ holdings, unreadable, taken }: Recovery): DataDirRow[] {
-  const inspectedRows = holdings.map((holding): DataDirRow => {
-    const readError = unreadable.find(({ folder }) => folder === holding.folder)?.problem;
-    const comment = readError ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
-    return { folder: holding.folder, holding, comment };
+function toRows({ summaries, unreadable, selected }: Recovery): DataDirRow[] {
+  const inspectedRows = summaries.map((holding): DataDirRow => {
+    const readError = unreadable.find(({ directory }) => directory === holding.directory)?.error;
+    const comment = readError ?? holding.damage ?? (holding === selected ? 'most up to date' : '');
+    return { folder: holding.directory, holding, comment };
   });
-  const otherUnreadable = unreadable.filter(({ folder }) =>
-    inspectedRows.every((row) => row.folder !== folder),
+  const otherUnreadable = unreadable.filter(({ directory }) =>
+    inspectedRows.every((row) => row.folder !== directory),
   );
   return [
     ...inspectedRows,
-    ...otherUnreadable.map(({ folder, problem: readError }) => ({ folder, comment: readError })),
+    ...otherUnreadable.map(({ directory, error: readError }) => ({
+      folder: directory,
+      comment: readError,
+    })),
   ];
 }
 
@@ -105,9 +108,9 @@ export function describeRecovery(
   recovery: Recovery,
   { targetDir, isDryRun, now }: DescribeOptions,
 ): string[] {
-  const { taken, history, answering, before } = recovery;
-  const { name, configuration, memberId } = taken;
-  const lines = answering.map(
+  const { selected, clusterEpoch, responding, before } = recovery;
+  const { name, configuration, memberId } = selected;
+  const lines = responding.map(
     (member) =>
       `${member.name} is still running at ${member.peerAddress}: stop it and pass its data directory too, because it may have newer data`,
   );
@@ -116,12 +119,12 @@ export function describeRecovery(
     return [
       ...lines,
       `nothing has been changed: with --accept-data-loss, ${name} becomes the only member of generation ` +
-        `${history.generation} of the cluster, in ${targetDir}`,
+        `${clusterEpoch.generation} of the cluster, in ${targetDir}`,
     ];
   const address = configuration.voters.find(({ id }) => id === memberId)?.peerAddress;
   return [
     ...lines,
-    `done: generation ${history.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
+    `done: generation ${clusterEpoch.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
     ...describePreviousData(before),
     `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${address ?? 'its peer address'}`,
@@ -139,9 +142,9 @@ function describePreviousData(before: string | undefined): string[] {
  * Describes which acknowledged writes may be lost. Every acknowledged write is on a majority of
  * voters, so none is lost unless the voters without an intact data directory form a majority.
  */
-function describeLosses({ holdings, taken }: Recovery, now: number): string[] {
-  const { voters } = taken.configuration;
-  const intactDirs = holdings.filter(({ damage }) => damage === undefined);
+function describeLosses({ summaries, selected }: Recovery, now: number): string[] {
+  const { voters } = selected.configuration;
+  const intactDirs = summaries.filter(({ damage }) => damage === undefined);
   const missingVoters = voters.filter(
     ({ id }) => !intactDirs.some(({ memberId }) => memberId === id),
   );
@@ -152,10 +155,10 @@ function describeLosses({ holdings, taken }: Recovery, now: number): string[] {
   } else {
     const names = missingVoters.map(({ name }) => name).join(' and ');
     lines.push(
-      `possibly lost: writes after ${describeTime(taken.time, now)} that ${names} acknowledged without ${taken.name}`,
+      `possibly lost: writes after ${describeTime(selected.time, now)} that ${names} acknowledged without ${selected.name}`,
     );
   }
-  const uncommittedCount = taken.last.index - taken.commitIndex;
+  const uncommittedCount = selected.last.index - selected.commitIndex;
   if (uncommittedCount > 0) {
     const [entries, pronoun] =
       uncommittedCount === 1 ? ['entry', 'it is'] : [`${uncommittedCount} entries`, 'they are'];

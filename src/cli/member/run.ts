@@ -169,8 +169,8 @@ function createBackupSchedule(
   logger: MemberLogger,
 ): BackupSchedule {
   const takeBackup = () => member.service.backup();
-  const { cluster, history } = member.service.status();
-  const backupSource = { member: name, cluster, history };
+  const { cluster, clusterEpoch } = member.service.status();
+  const backupSource = { member: name, cluster, clusterEpoch };
   const schedule = new BackupSchedule({ ...plan, ...backupSource, takeBackup, logger });
   member.metrics.backups(schedule);
   return schedule;

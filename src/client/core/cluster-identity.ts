@@ -87,14 +87,14 @@ export class ClusterIdentity implements ObservedRevision {
     { endpoint, history }: EpochReport,
     nowMs: number,
   ): boolean {
-    const isOurCluster = history.lineage === currentEpoch.lineage;
+    const isOurCluster = history.clusterId === currentEpoch.clusterId;
     if (isOurCluster && history.generation !== currentEpoch.generation)
       return history.generation > currentEpoch.generation;
     return this.#deps.endpoints.isEpochGone(currentEpoch, endpoint, nowMs - this.#lastContactAtMs);
   }
 
   #switchEpoch(currentEpoch: ClusterEpoch, report: EpochReport): void {
-    const isDifferentCluster = report.history.lineage !== currentEpoch.lineage;
+    const isDifferentCluster = report.history.clusterId !== currentEpoch.clusterId;
     this.#deps.log.warn(
       toLogFields(currentEpoch, report),
       isDifferentCluster ? CLUSTER_REPLACED_MESSAGE : CLUSTER_RECOVERED_MESSAGE,
@@ -233,7 +233,7 @@ export class EndpointClusterCheck {
     if (this.#isDone) return;
     this.stop();
     const clusterIds = new Set(
-      [...this.#epochsByEndpoint.values()].flatMap((epoch) => epoch?.lineage ?? []),
+      [...this.#epochsByEndpoint.values()].flatMap((epoch) => epoch?.clusterId ?? []),
     );
     const nowMs = this.#deps.time.nowMs();
     if (clusterIds.size > 1)
@@ -249,7 +249,7 @@ function createMismatchError(
   epochsByEndpoint: ReadonlyMap<string, ClusterEpoch | undefined>,
 ): RollcallError {
   const descriptions = [...epochsByEndpoint].map(
-    ([endpoint, epoch]) => `${endpoint} in cluster ${epoch?.lineage}`,
+    ([endpoint, epoch]) => `${endpoint} in cluster ${epoch?.clusterId}`,
   );
   const text = `the endpoints belong to different clusters: ${descriptions.join(', ')}; use endpoints of a single cluster`;
   return new RollcallError('WRONG_CLUSTER', text);

@@ -37,7 +37,7 @@ const LIMIT_RANGES: RangeTable<LimitConfig> = SETTING_RANGES.limits;
 const RETRY_RANGES: RangeTable<RetryConfig> = SETTING_RANGES.retry;
 const TOP_LEVEL_RANGES: RangeTable<
   Pick<BalancingConfig, 'overprovisioning' | 'slowStartMs' | 'panicPercent' | 'subset'>
-> = SETTING_RANGES.own;
+> = SETTING_RANGES.root;
 
 /**
  * Validates the load-balancing options of `discover`. Throws INVALID_ARGUMENT if one is invalid.

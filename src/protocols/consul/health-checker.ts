@@ -143,10 +143,10 @@ export class ConsulHealthChecker {
     // expires.
     if (metadata.goneAfterMs !== undefined && failingForMs > metadata.goneAfterMs) return;
     const { ttlRegistrations } = this.#deps;
-    const holder = await ttlRegistrations.resolveCheckOwner(instance, delegatedChecks(metadata)!);
+    const owner = await ttlRegistrations.resolveCheckOwner(instance, delegatedChecks(metadata)!);
     if (result === 'timedOut')
-      return ttlRegistrations.reportTimeout(instance, holder, detectionMs(probes));
-    await ttlRegistrations.renew(instance, holder, (current) => {
+      return ttlRegistrations.reportTimeout(instance, owner, detectionMs(probes));
+    await ttlRegistrations.renew(instance, owner, (current) => {
       const isAvailable = isUp && getConsulMetadata(current)?.maintenance === undefined;
       return { ...current, state: isAvailable ? 'UP' : 'DOWN' };
     });

@@ -112,10 +112,10 @@ function createForwardResponder(
   localHandlers: Readonly<Record<string, Handler>>,
   { onFault }: GrpcContext,
 ): ForwardedRequestHandler {
-  return ({ request: question, client, identities, namespace }) =>
+  return ({ request: encodedRequest, client, identities, namespace }) =>
     new Promise((resolve) => {
       try {
-        const { method: name, request } = codec('ForwardToMemberRequest').decode(question);
+        const { method: name, request } = codec('ForwardToMemberRequest').decode(encodedRequest);
         const handler = Object.hasOwn(localHandlers, name) ? localHandlers[name] : undefined;
         if (handler === undefined) {
           const names = Object.keys(localHandlers).join(', ');

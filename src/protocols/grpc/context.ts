@@ -56,7 +56,7 @@ export function createContext(
   const base = { ...shared, onFault: createFaultHandler(logger), ticker: new SharedTicker(deps) };
   return {
     ...base,
-    epochInterceptor: new EpochInterceptor(service.status().history),
+    epochInterceptor: new EpochInterceptor(service.status().clusterEpoch),
     callers: new UnaryCallerPool(base),
     longCalls: new Set(),
     streamRegistrations: new StreamRegistrations(base),

@@ -24,7 +24,7 @@ import {
 export interface FeedStart {
   /** Whether the first snapshot is flagged as a resync. */
   readonly resync: boolean;
-  readonly isForeign: boolean;
+  readonly isEpochChanged: boolean;
   /**
    * Set if the subscriber already has the registered instances at this revision, and so needs no
    * snapshot of it.
@@ -79,7 +79,7 @@ export class EffectiveFeed {
     if (this.#isInSnapshot || this.outdated === undefined) return false;
     this.#view = undefined;
     this.#messages = undefined;
-    this.#start = { resync: true, isForeign: false };
+    this.#start = { resync: true, isEpochChanged: false };
     return true;
   }
 
@@ -121,13 +121,13 @@ export class EffectiveFeed {
     this.#start = undefined;
     this.#view = view;
     if (previousView === undefined) {
-      const { resync = true, isForeign = false } = start ?? {};
+      const { resync = true, isEpochChanged = false } = start ?? {};
       this.#settingsRevision = undefined;
       this.#isInSnapshot = true;
       yield* encodeEffectiveSnapshot(view.instances, {
         revision: serviceState.revision,
         resync,
-        isForeign,
+        isEpochChanged,
       });
       this.#isInSnapshot = false;
     } else {

@@ -64,8 +64,8 @@ export class EpochInterceptor {
    * instead.
    */
   resolveWatchStart(call: Pick<AnyCall, 'header'>, watch: WatchStart): WatchStart {
-    const isForeign = typeof watch.start === 'number' && this.checkEpoch(call) !== undefined;
-    return isForeign ? { ...watch, start: 'foreign' } : watch;
+    const isEpochChanged = typeof watch.start === 'number' && this.checkEpoch(call) !== undefined;
+    return isEpochChanged ? { ...watch, start: 'epochChanged' } : watch;
   }
 
   /**

@@ -4,7 +4,7 @@
  * encoder.
  */
 
-import { expectAnswer, expectOutcome, type SuccessDelivery } from '../../api/operation.js';
+import { expectOutcome, expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
 import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree.js';
 import type * as wire from '../../gen/index.js';
 import * as tags from '../../gen/tags.js';
@@ -146,7 +146,7 @@ export const FAST_TREE_OPERATIONS = {
   Get: {
     ...TREE_OPERATIONS.Get,
     toResponse: (delivery: SuccessDelivery) =>
-      encodeMessage(writeGetResponse, expectAnswer(delivery, 'node').node, delivery.revision),
+      encodeMessage(writeGetResponse, expectQueryResult(delivery, 'node').node, delivery.revision),
   },
 };
 

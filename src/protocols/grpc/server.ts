@@ -1,7 +1,7 @@
 /**
  * The gRPC server, with the public API, the health service and reflection. It sets the limits
  * (message size, streams and memory per connection, keepalive) and handles graceful shutdown:
- * streams are told to reconnect elsewhere before connections close. A rejected connection gets an
+ * streams are asked to reconnect elsewhere before connections close. A rejected connection gets an
  * error on its first call, with the reason and when to retry.
  */
 import { constants, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
@@ -65,7 +65,7 @@ export async function startGrpcServer(
     sessionMegabytes: SESSION_MEMORY_MB,
     fault: (error) => toCallStatus(grpcContext.onFault(error)),
     calls: service.connections.calls,
-    unread: service.connections.sendBufferBudget,
+    sendBufferBudget: service.connections.sendBufferBudget,
     isUnauthorized: (caller) => service.access.hasNoRole(getIdentities(caller)),
   });
   addServices(server, grpcContext);

@@ -195,7 +195,7 @@ export class SessionStream extends AttachedCall {
   #addDelivery(delivery: Delivery, now: number): void {
     switch (delivery.type) {
       case 'outcome':
-      case 'answer':
+      case 'queryResult':
       case 'failure':
         return this.#respond(delivery, now);
       case 'events':
@@ -203,8 +203,8 @@ export class SessionStream extends AttachedCall {
         for (const bytes of encodeWatchResponses(delivery, this.#watchFilters.get(delivery.watch)))
           this.#frames.addWatch(delivery.watch, bytes);
         return;
-      case 'dismissed':
-        return this.fail(new RollcallError('DENIED', delivery.why));
+      case 'evicted':
+        return this.fail(new RollcallError('DENIED', delivery.reason));
       default:
         return this.#frames.add(toStreamItem(delivery));
     }
@@ -407,8 +407,8 @@ function addFastResponse(
     else return false;
     return true;
   }
-  if (delivery.type !== 'answer' || delivery.answer.type !== 'node') return false;
-  frames.addNode(delivery.id, delivery.answer.node, delivery.revision);
+  if (delivery.type !== 'queryResult' || delivery.result.type !== 'node') return false;
+  frames.addNode(delivery.id, delivery.result.node, delivery.revision);
   return true;
 }
 
@@ -444,7 +444,7 @@ function addError(frames: StreamFrames, id: number, { error, position }: Rejecti
 
 type Notice = Exclude<
   Delivery,
-  { readonly type: 'outcome' | 'answer' | 'failure' | 'events' | 'snapshot' }
+  { readonly type: 'outcome' | 'queryResult' | 'failure' | 'events' | 'snapshot' }
 >;
 
 function toStreamItem(notice: Notice): Item {

@@ -138,7 +138,9 @@ function toChangeMessage(change: InstanceChange): Outgoing<wire.InstanceChange> 
 
 const writer = new MessageWriter();
 
-type SnapshotFlags = Pick<ServiceSnapshot, 'resync' | 'isForeign'> & { readonly revision: number };
+type SnapshotFlags = Pick<ServiceSnapshot, 'resync' | 'isEpochChanged'> & {
+  readonly revision: number;
+};
 
 const encodeInstance = memoizeWeak((instance: Instance) =>
   codec('Instance').encode(toInstanceMessage(instance)),
@@ -204,7 +206,7 @@ function encodeSnapshot(
   writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, flags.revision);
   writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(flags.resync));
   writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(flags.more));
-  writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(flags.isForeign));
+  writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(flags.isEpochChanged));
   writer.end(snapshot);
   return writer.take();
 }

@@ -110,7 +110,7 @@ class Subscription extends AttachedCall {
     this.#target = target;
     const { start } = watch;
     this.#resumedFrom = typeof start === 'number' ? start : Number.POSITIVE_INFINITY;
-    if (start === 'snapshot' || start === 'foreign') this.#requestSnapshot(start);
+    if (start === 'snapshot' || start === 'epochChanged') this.#requestSnapshot(start);
     else this.attachment.submit([watch]);
   }
 
@@ -168,11 +168,11 @@ class Subscription extends AttachedCall {
   #getFeedStart(delivery: Delivery): FeedStart {
     const { needsSnapshot } = this.#feed;
     if (delivery.type === 'snapshot')
-      return { resync: delivery.resync || needsSnapshot, isForeign: delivery.isForeign };
+      return { resync: delivery.resync || needsSnapshot, isEpochChanged: delivery.isEpochChanged };
     const isFirst = this.#watch.start === 'snapshot' && !this.#hasSnapshot;
     const start = {
       resync: !isFirst,
-      isForeign: this.#watch.start === 'foreign' && !this.#hasSnapshot,
+      isEpochChanged: this.#watch.start === 'epochChanged' && !this.#hasSnapshot,
     };
     if (delivery.type !== 'events' || !this.#hasRegistered || needsSnapshot) return start;
     const { events, revision } = delivery.batch;
@@ -234,7 +234,7 @@ class Subscription extends AttachedCall {
    * Queues a snapshot request. It is submitted in a later event-loop iteration, because a sink must
    * not call back into its attachment.
    */
-  #requestSnapshot(start: 'snapshot' | 'foreign' = 'snapshot'): void {
+  #requestSnapshot(start: 'snapshot' | 'epochChanged' = 'snapshot'): void {
     if (this.#isSnapshotPending) return;
     this.#isSnapshotPending = true;
     this.context.snapshots.enqueue(this, () => {

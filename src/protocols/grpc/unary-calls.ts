@@ -235,7 +235,7 @@ class UnaryCaller implements CallSink, CallerInfo {
 
 function isResponse(delivery: Delivery): delivery is SuccessDelivery | FailureDelivery {
   const { type } = delivery;
-  return type === 'outcome' || type === 'answer' || type === 'failure';
+  return type === 'outcome' || type === 'queryResult' || type === 'failure';
 }
 
 /** A unary call that is waiting for its response. */

@@ -37,7 +37,7 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
  * limit.
  */
 export function encodeWatchSnapshot(snapshot: SnapshotDelivery): Buffer[] {
-  const { revision, resync, isForeign: epochChanged, restarted } = snapshot;
+  const { revision, resync, isEpochChanged: epochChanged, restarted } = snapshot;
   const parts = chunkByBytes(snapshot.nodes);
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;

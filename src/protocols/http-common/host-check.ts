@@ -38,13 +38,13 @@ export class HostCheck {
     if (identities.some((identity) => !identity.startsWith('ip:'))) return undefined;
     const name = parseHostName(headers.host ?? '');
     if (this.#isAllowed(name)) return undefined;
-    const problem = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
+    const reason = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
     // Log the rejection, because Prometheus and Eureka clients display only the status code.
     const { logger, time } = this.#deps;
-    const rejection = { peer: formatRemoteAddress(socket), reason: problem };
+    const rejection = { peer: formatRemoteAddress(socket), reason };
     if (this.#logThrottle.shouldLog(rejection, time.nowMs()))
-      logger.warn({ event: 'client.refused', ...rejection }, `rejected a client: ${problem}`);
-    return new RollcallError('DENIED', problem, { reason: 'HOST_NOT_ALLOWED' });
+      logger.warn({ event: 'client.refused', ...rejection }, `rejected a client: ${reason}`);
+    return new RollcallError('DENIED', reason, { reason: 'HOST_NOT_ALLOWED' });
   }
 
   #isAllowed(name: string): boolean {

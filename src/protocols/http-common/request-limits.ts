@@ -94,22 +94,22 @@ export class LongPollLimiter {
     connection: { setTimeout(ms: number): unknown },
     identities: readonly string[],
   ): () => void {
-    const holder = quotaKey(identities);
+    const key = quotaKey(identities);
     const usage = {
       limit: HTTP_WAITING_MAX,
       used: this.#count,
-      usedByClient: this.#countByQuotaKey.get(holder),
+      usedByClient: this.#countByQuotaKey.get(key),
     };
     if (!withinFairShare(usage, () => false)) {
       const text = `${this.#count} requests are waiting for changes on this member, ${usage.usedByClient} of them from this client: try another member`;
       throw overloadedError(text);
     }
     this.#count++;
-    this.#countByQuotaKey.add(holder, 1);
+    this.#countByQuotaKey.add(key, 1);
     connection.setTimeout(0);
     return () => {
       this.#count--;
-      this.#countByQuotaKey.add(holder, -1);
+      this.#countByQuotaKey.add(key, -1);
       connection.setTimeout(HTTP_STALL_TIMEOUT_MS);
     };
   }

@@ -40,7 +40,7 @@ export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): Htt
   const streams = {
     ...streamBase,
     longPollLimiter: new LongPollLimiter(),
-    unread: connections.sendBufferBudget,
+    sendBufferBudget: connections.sendBufferBudget,
   };
   const member = { service, deps: env, tls, diagnostics };
   const deps = { context, catalogCache, ttlRegistrations, streams, member };

@@ -111,8 +111,8 @@ export class HttpAuthenticator {
 
   /** Cookies are not scoped by port, so the name differs for each member and each HOST:PORT. */
   cookieName({ headers }: RequestHead): string {
-    const { history, self } = this.#service.status();
-    const scope = JSON.stringify([history.lineage, self.name, headers.host]);
+    const { clusterEpoch, self } = this.#service.status();
+    const scope = JSON.stringify([clusterEpoch.clusterId, self.name, headers.host]);
     return `rollcall_${createHash('sha256').update(scope).digest('hex').slice(0, 16)}`;
   }
 

@@ -53,7 +53,7 @@ export interface EventStreamDeps {
   readonly ticker: SharedTicker;
   readonly longPollLimiter: LongPollLimiter;
   /** The budget of unsent bytes, shared by all listeners of this member. */
-  readonly unread: SharedBudget;
+  readonly sendBufferBudget: SharedBudget;
 }
 
 /**
@@ -174,7 +174,7 @@ export class EventStream {
    */
   unsentBytes(): number {
     if (!this.#isFull) return 0;
-    const isOverBudget = this.#deps.unread.share < this.#unsentBytes;
+    const isOverBudget = this.#deps.sendBufferBudget.share < this.#unsentBytes;
     return this.#sink.writableLength + (isOverBudget ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
   }
 
@@ -249,7 +249,8 @@ export class EventStream {
     // Check for a stall here, because an HTTP/2 connection may still be read for other streams and
     // never time out.
     const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
-    if (isStuck && this.#deps.unread.share < this.#unsentBytes) this.#connection.destroy();
+    if (isStuck && this.#deps.sendBufferBudget.share < this.#unsentBytes)
+      this.#connection.destroy();
   }
 
   #onDrain(): void {
@@ -260,9 +261,9 @@ export class EventStream {
   }
 
   #setUnsentBytes(bytes: number): void {
-    const { unread } = this.#deps;
-    unread.used += bytes - this.#unsentBytes;
-    unread.usageByKey.add(this.#quotaKey, bytes - this.#unsentBytes);
+    const { sendBufferBudget } = this.#deps;
+    sendBufferBudget.used += bytes - this.#unsentBytes;
+    sendBufferBudget.usageByKey.add(this.#quotaKey, bytes - this.#unsentBytes);
     this.#unsentBytes = bytes;
   }
 

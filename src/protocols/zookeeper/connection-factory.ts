@@ -98,7 +98,7 @@ function canServe({ hasQuorum, isCorrupt, self }: ServiceStatus): boolean {
 const RETRY_MS = 1_000;
 const STAT_RESERVED_NODES: RequestWithoutId<Request> = {
   type: 'read',
-  query: { type: 'several', queries: RESERVED_PATHS.map((path) => ({ type: 'stat', path })) },
+  query: { type: 'batch', queries: RESERVED_PATHS.map((path) => ({ type: 'stat', path })) },
   consistency: 'linearizable',
   minRevision: NO_INDEX,
 };
@@ -128,10 +128,10 @@ function ensureReservedNodes(context: ZooKeeperContext): Cancel {
 
 /** Returns the reserved paths that do not exist, or undefined if the read failed. */
 function findMissingPaths(response: SuccessDelivery | undefined): readonly string[] | undefined {
-  if (response?.type !== 'answer' || response.answer.type !== 'several') return undefined;
-  const { answers } = response.answer;
+  if (response?.type !== 'queryResult' || response.result.type !== 'batch') return undefined;
+  const { results } = response.result;
   return RESERVED_PATHS.filter((_, i) => {
-    const result = answers[i]!;
+    const result = results[i]!;
     return result.type === 'stat' && result.stat === undefined;
   });
 }

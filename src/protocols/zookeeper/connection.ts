@@ -58,8 +58,8 @@ export interface ZooKeeperTransport {
 }
 
 function isPrepared(delivery: Delivery): boolean {
-  if (delivery.type !== 'answer' || delivery.answer.type !== 'names') return true;
-  return prepareNames(delivery.answer.names);
+  if (delivery.type !== 'queryResult' || delivery.result.type !== 'names') return true;
+  return prepareNames(delivery.result.names);
 }
 
 /**

@@ -226,11 +226,11 @@ export class RequestProcessor {
         return this.state.watches.onEvents(delivery.watch, delivery.batch);
       case 'touched':
         return this.#pong(delivery.number);
-      case 'dismissed':
+      case 'evicted':
         this.shouldClose = true;
         return;
       case 'outcome':
-      case 'answer':
+      case 'queryResult':
       case 'failure':
         return delivery.id < 0 ? this.#onWatchStarted(delivery) : this.#onResponse(delivery, nowMs);
       default:
@@ -371,16 +371,16 @@ export class RequestProcessor {
   }
 
   #applyEnabledFlag(request: ZooKeeperRequest, delivery: RequestResult): RequestResult {
-    if (delivery.type !== 'answer') return delivery;
+    if (delivery.type !== 'queryResult') return delivery;
     const { enabledFlag } = this.#context;
     const adjust = (path: string, result: QueryResult) =>
       enabledFlag.adjustResult(path, result, this.#client.session);
-    const { answer: result } = delivery;
+    const { result } = delivery;
     if (request.type === 'exists' || request.type === 'getData')
-      return { ...delivery, answer: adjust(request.path, result) };
-    if (request.type !== 'multiRead' || result.type !== 'several') return delivery;
-    const answers = result.answers.map((item, i) => adjust(request.operations[i]!.path, item));
-    return { ...delivery, answer: { ...result, answers } };
+      return { ...delivery, result: adjust(request.path, result) };
+    if (request.type !== 'multiRead' || result.type !== 'batch') return delivery;
+    const results = result.results.map((item, i) => adjust(request.operations[i]!.path, item));
+    return { ...delivery, result: { ...result, results } };
   }
 
   #reply(pending: PendingRequest, delivery: RequestResult): number | undefined {
@@ -451,9 +451,9 @@ class ClientState {
    */
   continueRestore(delivery: RequestResult, requests: Request[]): Query | undefined {
     const restorer = this.#restorer!;
-    if (delivery.type !== 'answer' || delivery.answer.type !== 'several') return undefined;
-    const { answers } = delivery.answer;
-    const events = restorer.evaluateChunk(answers, delivery.revision, (path, result) => {
+    if (delivery.type !== 'queryResult' || delivery.result.type !== 'batch') return undefined;
+    const { results } = delivery.result;
+    const events = restorer.evaluateChunk(results, delivery.revision, (path, result) => {
       return this.#context.enabledFlag.adjustResult(path, result, NO_SESSION);
     });
     for (const event of events) this.#context.writer.event(event);

@@ -37,7 +37,7 @@ const UNDELETABLE: ReadonlySet<string> = new Set(['/', ...RESERVED_PATHS]);
 /** A version that no node ever has. */
 const NO_VERSION = 0x7fff_ffff;
 
-const EMPTY_QUERY: Query = { type: 'several', queries: [] };
+const EMPTY_QUERY: Query = { type: 'batch', queries: [] };
 /**
  * Replaces an invalid operation in a multi, so that earlier operations are still checked but
  * nothing is applied.
@@ -72,10 +72,7 @@ export function translateRequest(
     case 'getAllChildrenNumber':
       return createRead({ type: 'count', path: request.path }, position);
     case 'multiRead':
-      return createRead(
-        { type: 'several', queries: request.operations.map(toPointRead) },
-        position,
-      );
+      return createRead({ type: 'batch', queries: request.operations.map(toPointRead) }, position);
     default:
       return createNoOpRead(position);
   }

@@ -24,7 +24,10 @@ import * as op from './jute/opcodes.js';
 import type { ReplyWriter } from './jute/replies.js';
 import { toClientAcl, validateOperation } from './requests.js';
 
-export type RequestResult = Extract<Delivery, { readonly type: 'outcome' | 'answer' | 'failure' }>;
+export type RequestResult = Extract<
+  Delivery,
+  { readonly type: 'outcome' | 'queryResult' | 'failure' }
+>;
 
 export interface ReplyContext {
   readonly writer: ReplyWriter;
@@ -40,8 +43,8 @@ export function writeResponse(
   switch (delivery.type) {
     case 'outcome':
       return writeOutcome(reply, request, delivery.outcome);
-    case 'answer':
-      return writeReadResponse(reply, request, delivery.answer);
+    case 'queryResult':
+      return writeReadResponse(reply, request, delivery.result);
     case 'failure':
       return writeError(reply, toZooKeeperCode(delivery.code));
     default:
@@ -167,7 +170,7 @@ function writeReadResponse(
       writer.int(OK);
       break;
     case 'multiRead':
-      writeMultiReadResults(writer, request.operations, result as ResultOfType<'several'>);
+      writeMultiReadResults(writer, request.operations, result as ResultOfType<'batch'>);
       break;
     default:
       writeReadRecord(writer, request, result);
@@ -195,7 +198,7 @@ function getReadErrorCode(result: QueryResult): number {
       if (result.count === undefined) return NO_NODE;
       return result.isTooLarge ? MARSHALLING_ERROR : OK;
     case 'owned':
-    case 'several':
+    case 'batch':
       return result.isTooLarge ? MARSHALLING_ERROR : OK;
     default:
       return OK;
@@ -235,10 +238,10 @@ type Reads = Extract<ZooKeeperRequest, { readonly type: 'multiRead' }>['operatio
 function writeMultiReadResults(
   writer: ReplyWriter,
   reads: Reads,
-  { answers }: ResultOfType<'several'>,
+  { results }: ResultOfType<'batch'>,
 ): void {
   for (const [i, read] of reads.entries()) {
-    const result = answers[i]!;
+    const result = results[i]!;
     const code = getReadErrorCode(result);
     if (code !== OK) {
       writer.failedResult(code);

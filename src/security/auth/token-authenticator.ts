@@ -138,8 +138,8 @@ export class TokenAuthenticator {
     const tokenRule = parsedToken && this.#options.access.token(parsedToken.name);
     if (tokenRule === undefined || matchesHash(tokenRule.hash, parsedToken!.secret))
       return Number.POSITIVE_INFINITY;
-    const { former } = tokenRule;
-    return matchesHash(former?.hash, parsedToken!.secret) ? former!.expiresAt : 0;
+    const { previous } = tokenRule;
+    return matchesHash(previous?.hash, parsedToken!.secret) ? previous!.expiresAt : 0;
   }
 
   /**
@@ -167,9 +167,9 @@ export class TokenAuthenticator {
     }
     const tokenRule = access.token(name);
     const isCurrent = matchesHash(tokenRule?.hash, secret);
-    const isPrevious = matchesHash(tokenRule?.former?.hash, secret);
+    const isPrevious = matchesHash(tokenRule?.previous?.hash, secret);
     if (!isCurrent && !isPrevious) return unauthenticatedError(UNKNOWN_TOKEN_MESSAGE);
-    const { expiresAt } = isCurrent ? tokenRule! : tokenRule!.former!;
+    const { expiresAt } = isCurrent ? tokenRule! : tokenRule!.previous!;
     if (expiresAt > 0 && expiresAt <= deps.wallMs()) {
       const text = `token ${name} expired at ${new Date(expiresAt).toISOString()}: create a new one`;
       return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
@@ -186,10 +186,10 @@ export class TokenAuthenticator {
     metrics.loginFailed();
     const nowMs = deps.nowMs();
     const { message } = result.cause instanceof Error ? result.cause : result;
-    const problem = `${credentialLabel}: ${message}`.slice(0, LOGGED_ERROR_LENGTH_MAX);
-    if (this.#logThrottle.shouldLog({ peer: `${address}:`, reason: problem }, nowMs))
+    const reason = `${credentialLabel}: ${message}`.slice(0, LOGGED_ERROR_LENGTH_MAX);
+    if (this.#logThrottle.shouldLog({ peer: `${address}:`, reason }, nowMs))
       logger.warn(
-        { event: 'access.login_failed', peer: address, reason: problem },
+        { event: 'access.login_failed', peer: address, reason },
         'client authentication failed',
       );
     const waitMs =

@@ -68,7 +68,7 @@ export class CredentialReloader {
   }
 
   /** The reason why the latest files were rejected, or undefined if they are in use. */
-  get problem(): string | undefined {
+  get reloadError(): string | undefined {
     return this.#reloadError;
   }
 
@@ -108,18 +108,18 @@ export class CredentialReloader {
       this.#current = this.#validate(texts);
       for (const listener of this.#listeners) listener(this.#current);
       this.#texts = texts;
-      const ends = new Date(this.#current.expiresAt).toISOString();
-      this.#options.log.info({ expiresAt: ends }, 'reloaded the TLS certificate files');
+      const expiresAt = new Date(this.#current.expiresAt).toISOString();
+      this.#options.log.info({ expiresAt }, 'reloaded the TLS certificate files');
     }
     this.#reloadError = undefined;
   }
 
-  #reportReloadError(problem: string): void {
-    if (problem === this.#reloadError) return;
-    this.#reloadError = problem;
-    const ends = new Date(this.#current.expiresAt).toISOString();
+  #reportReloadError(reloadError: string): void {
+    if (reloadError === this.#reloadError) return;
+    this.#reloadError = reloadError;
+    const expiresAt = new Date(this.#current.expiresAt).toISOString();
     this.#options.log.error(
-      { event: 'certificate.refused', error: problem, expiresAt: ends },
+      { event: 'certificate.refused', error: reloadError, expiresAt },
       'rejected the new TLS certificate files; the previous ones stay in use',
     );
   }
@@ -132,9 +132,9 @@ export class CredentialReloader {
     )
       return;
     this.#lastWarnedAt = now;
-    const ends = new Date(expiresAt).toISOString();
+    const expiryTime = new Date(expiresAt).toISOString();
     this.#options.log.warn(
-      { event: 'certificate.expiring', expiresAt: ends },
+      { event: 'certificate.expiring', expiresAt: expiryTime },
       'the TLS certificate expires soon: replace its files, or other members will reject this one',
     );
   }

@@ -270,14 +270,14 @@ const DEREGISTRATION_HINT =
   'first grant these servers a role with `register`, or accept that they will be deregistered ' +
   '(--yes, `allowDeregistrations`)';
 const PEER_AUTH_HINT =
-  'give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it ' +
+  'give all members certificates or a join secret first, or, if their peer ports are on a trusted network, accept the risk ' +
   '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';
 
 /**
- * Detects access rule changes with dangerous side effects. The caller is told the consequences and
- * must repeat the request with explicit confirmation. The receiving member runs this check for
- * every protocol, after its state is up to date. It is not part of applying the change, because
- * peer authentication is a per-member setting that is not in the log.
+ * Detects access rule changes with dangerous side effects. The error lists the consequences, and
+ * the caller must repeat the request with explicit confirmation. The receiving member runs this
+ * check for every protocol, after its state is up to date. It is not part of applying the change,
+ * because peer authentication is a per-member setting that is not in the log.
  */
 function checkRuleChangeSafety(
   request: WriteRequest,

@@ -88,7 +88,7 @@ interface ServiceStats {
 
 interface CallStatsDeps {
   readonly state: State;
-  readonly gate: Pick<ReadAuthorizer, 'checkAccess'>;
+  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess'>;
   readonly clock: Clock;
 }
 
@@ -108,7 +108,7 @@ export class CallStatsStore {
   readonly #totals = new Map<string, CallTimes>();
   readonly #splitStats: SplitCallStats;
   /** Number of reports received, and number of those that were rejected in whole or in part. */
-  readonly reportCounts = { taken: 0, refused: 0 };
+  readonly reportCounts = { received: 0, refused: 0 };
 
   constructor(deps: CallStatsDeps) {
     this.#deps = deps;
@@ -123,7 +123,7 @@ export class CallStatsStore {
     services: readonly ServiceReport[],
   ): void {
     const nowMs = this.#deps.clock.nowMs();
-    this.reportCounts.taken++;
+    this.reportCounts.received++;
     if (!isValidReport(services) || !reporter.mayReport(nowMs, services)) {
       this.reportCounts.refused++;
       return;
@@ -147,18 +147,21 @@ export class CallStatsStore {
     { service, minutes: minuteCount }: CallStatsQuery,
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): CallStatsResponse {
-    const { gate, clock } = this.#deps;
+    const { authorizer, clock } = this.#deps;
     const now = this.#minuteNumberAt(clock.nowMs());
     const minutes = this.#minutes.filter(({ number }) => number > now - minuteCount);
     const root = resolveNamespaceRoot(principal);
     if (service === '') {
       const isVisible = (qualifiedName: string): boolean =>
         extractNamespaceRoot(qualifiedName) === root &&
-        gate.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) === undefined;
+        authorizer.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) ===
+          undefined;
       return { ...EMPTY_PAGE, services: listBusiest(aggregateByService(minutes), isVisible) };
     }
     const qualifiedName = qualifyName(root, service);
-    if (gate.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) !== undefined)
+    if (
+      authorizer.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) !== undefined
+    )
       return EMPTY_PAGE;
     const split = this.#splitStats.getStats(qualifiedName);
     const serviceMinutes = minutes.flatMap(({ number, services }) => {
@@ -230,7 +233,7 @@ export class CallStatsStore {
     const isKnown =
       this.#totals.has(qualifiedName) || this.#deps.state.tree.stat(path) !== undefined;
     if (!isKnown) return false;
-    if (this.#deps.gate.checkAccess(identities, 'report', path) === undefined) return true;
+    if (this.#deps.authorizer.checkAccess(identities, 'report', path) === undefined) return true;
     this.#splitStats.countDenied(qualifiedName, report);
     return false;
   }

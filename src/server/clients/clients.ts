@@ -56,16 +56,24 @@ export function createClientSubsystem(
   const watches = new WatchHub(state.tree, watchFanOutMax);
   const reports = new SessionReporter(boot, () => state.tree.revision);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
-  const gate = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
+  const authorizer = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
   const counts = new InstanceCounts(state);
   const routing = new RoutingIndex(state);
-  const calls = new CallStatsStore({ state, gate, clock });
+  const calls = new CallStatsStore({ state, authorizer, clock });
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
-  const reads = new ReadScheduler({ ...deps, watches, gate, counts, routing, healthOf, wake });
+  const reads = new ReadScheduler({
+    ...deps,
+    watches,
+    authorizer,
+    counts,
+    routing,
+    healthOf,
+    wake,
+  });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
   const ticker = new ConnectionTicker(
-    { ...deps, connections, reads, reports, gate, isUnhealthy },
+    { ...deps, connections, reads, reports, authorizer, isUnhealthy },
     bookmarkMs,
   );
   const flusher = new ConnectionFlusher({ ...deps, watches, wake });
@@ -85,7 +93,7 @@ export function createClientSubsystem(
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
-  const shared = { gate, reads, reports, sessions, watches, calls };
+  const shared = { authorizer, reads, reports, sessions, watches, calls };
   const intake = new RequestAdmission({ ...deps, ...shared, authzPrecheck }, limits);
   return {
     ...shared,
@@ -187,7 +195,7 @@ export interface ConnectionTickerDeps {
   readonly reads: ReadScheduler;
   readonly changes: { takeOverdue(nowMs: number): Slot[] };
   readonly reports: SessionReporter;
-  readonly gate: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
+  readonly authorizer: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
   /**
    * Returns true if this member's state may be wrong or stuck: its disk has stalled, or member
    * states have diverged.
@@ -263,7 +271,8 @@ export class ConnectionTicker {
     for (const connection of connections) {
       const { identities, root } = connection.binding;
       const namespaceError = state.tree.checkNamespaceAccess(root, identities);
-      if (namespaceError !== undefined) connection.push({ type: 'dismissed', why: namespaceError });
+      if (namespaceError !== undefined)
+        connection.push({ type: 'evicted', reason: namespaceError });
       if (namespaceError !== undefined || rbac.mode === 'open') continue;
       const watched = [...connection.watches.values()].map(({ channel }) => channel);
       const deniedPath = watched.find((channel) => !canWatch(rbac, identities, channel))?.path;
@@ -273,8 +282,8 @@ export class ConnectionTicker {
         'read',
         deniedPath ?? qualifyPath(root, SERVICES_ROOT),
       );
-      const denialReason = this.#deps.gate.recordDenial(identities, reason);
-      if (denialReason !== undefined) connection.push({ type: 'dismissed', why: denialReason });
+      const denialReason = this.#deps.authorizer.recordDenial(identities, reason);
+      if (denialReason !== undefined) connection.push({ type: 'evicted', reason: denialReason });
     }
   }
 
@@ -300,7 +309,7 @@ export class ConnectionTicker {
    * members are replaced, and needs their addresses to fail over.
    */
   #broadcastMemberAddresses(nowMs: number): void {
-    const { connections, gate, members } = this.#deps;
+    const { connections, authorizer, members } = this.#deps;
     const allAddresses = members().map(({ status }) => status.clientAddress);
     if (allAddresses.includes('') && nowMs - this.#startedMs < MEMBER_ADDRESSES_WAIT_MS) return;
     const addresses = allAddresses.filter((address) => address !== '').sort();
@@ -308,7 +317,7 @@ export class ConnectionTicker {
       this.#members = { type: 'members', addresses };
     for (const connection of connections) {
       if (!connection.followsMembers || connection.members === this.#members) continue;
-      if (!connection.canRespond || gate.hasNoRole(connection.binding.identities)) continue;
+      if (!connection.canRespond || authorizer.hasNoRole(connection.binding.identities)) continue;
       connection.members = this.#members;
       connection.push(this.#members);
     }

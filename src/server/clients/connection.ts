@@ -512,13 +512,13 @@ function toNamespaceRelative(delivery: Delivery, root: string): Delivery {
     case 'failure':
       return { ...delivery, message: stripNamespaceRoot(root, delivery.message) };
     case 'outcome':
-    case 'answer':
+    case 'queryResult':
     case 'touched':
     case 'bookmark':
     case 'stale':
     case 'live':
     case 'sessionEnded':
-    case 'dismissed':
+    case 'evicted':
     case 'progress':
     case 'members':
       return delivery;

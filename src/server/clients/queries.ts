@@ -40,7 +40,7 @@ import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 
 interface QueryContext extends PointReadContext {
-  readonly gate: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
+  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly watches: Pick<WatchHub, 'subscribersOf'>;
   readonly counts: Pick<InstanceCounts, 'getCounts'>;
   readonly routing: Pick<RoutingIndex, 'weights'>;
@@ -77,7 +77,7 @@ type QueryOfType<Type extends Query['type']> = Query & { readonly type: Type };
  * read.
  */
 const NODE_QUERY_DEFAULTS = {
-  qualify: withPath,
+  qualify: withQualifiedPath,
   requiredPermission: ({ path }: { readonly path: string }): RequiredPermission => ['read', path],
   aclPaths: ({ path }: { readonly path: string }) => [path],
 };
@@ -94,12 +94,15 @@ const CATALOG_QUERY_DEFAULTS = {
 };
 
 const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfType<Type>> } = {
-  get: { qualify: withPath, execute: readPoint },
-  stat: { qualify: withPath, execute: readPoint },
-  names: { qualify: withPath, execute: readPoint },
-  several: {
+  get: { qualify: withQualifiedPath, execute: readPoint },
+  stat: { qualify: withQualifiedPath, execute: readPoint },
+  names: { qualify: withQualifiedPath, execute: readPoint },
+  batch: {
     qualify: (query, root) => {
-      return { ...query, queries: query.queries.map((pointQuery) => withPath(pointQuery, root)) };
+      return {
+        ...query,
+        queries: query.queries.map((pointQuery) => withQualifiedPath(pointQuery, root)),
+      };
     },
     execute: (tree, { queries }, context) => readPoints(tree, queries, context),
   },
@@ -111,7 +114,10 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   subtree: {
     ...NODE_QUERY_DEFAULTS,
     qualify: (query, root) => {
-      return { ...withPath(query, root), after: qualifyCursor(query.after, qualifyPath, root) };
+      return {
+        ...withQualifiedPath(query, root),
+        after: qualifyCursor(query.after, qualifyPath, root),
+      };
     },
     execute: (tree, { path, after, withData, limit }, context) => {
       if (tree.get(path) === undefined) return { type: 'nodes', nodes: undefined, more: false };
@@ -143,7 +149,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
     },
   },
   acl: {
-    qualify: withPath,
+    qualify: withQualifiedPath,
     requiredPermission: ({ path }) => ['read', path],
     execute: (tree, { path }, context) => {
       const acl = isHiddenFrom(context, tree, path) ? undefined : tree.getVisibleAcl(path, context);
@@ -244,7 +250,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       return { type: 'departures', departures: inNamespace.map(withRelativeService) };
     },
   },
-  left: {
+  findDepartures: {
     ...CATALOG_QUERY_DEFAULTS,
     execute: (tree, { find }, context) => {
       const departures = searchDepartures(tree, find, context).map(withRelativeService);
@@ -285,7 +291,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
     },
   },
   explain: {
-    qualify: withPath,
+    qualify: withQualifiedPath,
     requiredPermission: ({ identities }, { root }) =>
       identities.length === 0 ? undefined : ['admin', root],
     execute: (tree, query, context) => {
@@ -322,13 +328,13 @@ function authorizeQuery(
   { requiredPermission }: QueryHandler<Query>,
   context: QueryContext,
 ): string | undefined {
-  const { gate, identities, root } = context;
+  const { authorizer, identities, root } = context;
   if (query.type === 'namespaces' && root !== ROOT)
     return 'this request applies to the whole cluster: send it in the default namespace';
   const permission = requiredPermission?.(query, context);
   if (permission === undefined) return undefined;
-  if (permission === 'anyRole') return gate.checkNamespaceAccess(identities, root);
-  return gate.checkAccess(identities, ...permission);
+  if (permission === 'anyRole') return authorizer.checkNamespaceAccess(identities, root);
+  return authorizer.checkAccess(identities, ...permission);
 }
 
 function requireServiceRead({ service }: { readonly service: string }): RequiredPermission {
@@ -343,7 +349,7 @@ function requireNamespaceOperate(_: Query, { root }: QueryContext): RequiredPerm
  * Converts the query's path to a full path. This is the hot path, so the query is not copied if the
  * path is unchanged.
  */
-function withPath<TQuery extends { readonly path: string }>(query: TQuery, root: string) {
+function withQualifiedPath<TQuery extends { readonly path: string }>(query: TQuery, root: string) {
   const path = qualifyPath(root, query.path);
   return path === query.path ? query : { ...query, path };
 }
@@ -589,7 +595,7 @@ function pageLimit(requested: number): number {
  * each read is authorized and answered independently.
  */
 interface PointReadContext extends Registrant {
-  readonly gate: Pick<ReadAuthorizer, 'checkAccess'>;
+  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess'>;
   /** Root path of the client's namespace. */
   readonly root: string;
   readonly hidesSuspects?: boolean;
@@ -618,7 +624,7 @@ function countVisible(tree: Tree, path: string, context: PointReadContext) {
  * permission.
  */
 function deniedResponse(subject: string, { root }: Pick<PointReadContext, 'root'>): QueryResult {
-  return { type: 'denied', what: stripNamespaceRoot(root, subject) };
+  return { type: 'denied', subject: stripNamespaceRoot(root, subject) };
 }
 
 /** Returns the item with its path relative to the client's namespace. */
@@ -634,12 +640,14 @@ const NOT_FOUND_RESPONSES: Readonly<Record<PointRead['type'], QueryResult>> = {
 };
 
 function readPoint(tree: Tree, query: PointRead, context: PointReadContext): QueryResult {
-  const { identities, session, gate } = context;
+  const { identities, session, authorizer } = context;
   const { path } = query;
   const isAllowedAsRegistrant = canReadAsRegistrant(tree, query, { identities, session });
   const lacksReadPermission =
     isAllowedAsRegistrant && !tree.rbac.isAllowed(identities, 'read', path);
-  const denial = isAllowedAsRegistrant ? undefined : gate.checkAccess(identities, 'read', path);
+  const denial = isAllowedAsRegistrant
+    ? undefined
+    : authorizer.checkAccess(identities, 'read', path);
   if (denial !== undefined) return deniedResponse(denial, context);
   if (isHiddenFrom(context, tree, path)) return NOT_FOUND_RESPONSES[query.type];
   if (!isAllowedByAcl(tree, query, identities)) return deniedResponse(path, context);
@@ -673,16 +681,15 @@ function readPoints(
   queries: readonly PointRead[],
   context: PointReadContext,
 ): QueryResult {
-  const answers: QueryResult[] = [];
+  const results: QueryResult[] = [];
   let bytes = 0;
   for (const query of queries) {
     const response = readPoint(tree, query, context);
     bytes += estimateResponseBytes(response);
-    if (bytes > UNPAGED_RESPONSE_BYTES_MAX)
-      return { type: 'several', answers: [], isTooLarge: true };
-    answers.push(response);
+    if (bytes > UNPAGED_RESPONSE_BYTES_MAX) return { type: 'batch', results: [], isTooLarge: true };
+    results.push(response);
   }
-  return { type: 'several', answers, isTooLarge: false };
+  return { type: 'batch', results, isTooLarge: false };
 }
 
 /**
@@ -726,8 +733,8 @@ export function estimateResponseBytes(response: QueryResult): number {
       return response.names.bytes;
     case 'owned':
       return sum(response.paths, ({ length }) => length);
-    case 'several':
-      return sum(response.answers, estimateResponseBytes);
+    case 'batch':
+      return sum(response.results, estimateResponseBytes);
     default:
       return 0;
   }

@@ -15,7 +15,7 @@ import type { AccessChecker } from '../service.js';
 export interface AccessDenial {
   readonly identities: readonly string[];
   /** Human-readable reason for the denial. */
-  readonly why: string;
+  readonly reason: string;
   /** False if the request was allowed anyway, because the rules are in report-only mode. */
   readonly isRefused: boolean;
 }
@@ -125,9 +125,9 @@ export class ReadAuthorizer implements AccessChecker {
   /**
    * Reports a missing grant. Returns the denial reason, or undefined while rules are not enforced.
    */
-  recordDenial(identities: readonly string[], why: string): string | undefined {
+  recordDenial(identities: readonly string[], reason: string): string | undefined {
     const isRefused = this.#state.tree.rbac.mode === 'enforce';
-    this.#onDenial({ identities, why, isRefused });
-    return isRefused ? why : undefined;
+    this.#onDenial({ identities, reason, isRefused });
+    return isRefused ? reason : undefined;
   }
 }

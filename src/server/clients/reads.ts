@@ -31,7 +31,7 @@ interface ReadSchedulerDeps {
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
   readonly healthOf: HealthReader;
-  readonly gate: ReadAuthorizer;
+  readonly authorizer: ReadAuthorizer;
   readonly clock: Clock;
   /** Schedules another event-loop iteration for the remaining work. */
   wake(): void;
@@ -161,7 +161,7 @@ export class ReadScheduler {
     const { work } = slot;
     if (work?.type === 'watch') {
       const start = getStartRevision(work);
-      if (start > index) slot.work = { ...work, start: 'foreign' };
+      if (start > index) slot.work = { ...work, start: 'epochChanged' };
       this.#waitForIndex(slot, Math.min(start, index));
     } else if (work?.consistency !== 'session') {
       this.#waitForIndex(slot, index);
@@ -275,7 +275,7 @@ export class ReadScheduler {
   #execute(slot: Slot): void {
     const { work, connection, id, identities } = slot;
     if (work === undefined || slot.done !== undefined || connection.isClosed) return;
-    const { state, watches, gate, counts, routing, healthOf } = this.#deps;
+    const { state, watches, authorizer, counts, routing, healthOf } = this.#deps;
     const { tree } = state;
     const { revision } = tree;
     switch (work.type) {
@@ -287,7 +287,7 @@ export class ReadScheduler {
           session,
           hidesSuspects,
           watches,
-          gate,
+          authorizer,
           counts,
           routing,
           healthOf,
@@ -295,7 +295,7 @@ export class ReadScheduler {
         const response = executeQuery(tree, work.query, queryContext);
         return this.finish(
           slot,
-          { type: 'answer', id, answer: response, revision },
+          { type: 'queryResult', id, result: response, revision },
           estimateResponseBytes(response),
         );
       }
@@ -303,7 +303,7 @@ export class ReadScheduler {
         const isAllowedAsRegistrant = canWatchAsRegistrant(tree.rbac, identities, work);
         const denial = isAllowedAsRegistrant
           ? undefined
-          : gate.checkAccess(identities, 'read', work.path);
+          : authorizer.checkAccess(identities, 'read', work.path);
         const isAbsent = connection.binding.hidesSuspects && tree.hidden.has(work.path);
         if (denial !== undefined || !(isAbsent || tree.isAllowedByNodeAcl(work.path, identities))) {
           const text = denial ?? `permission denied to read ${work.path}`;

@@ -60,7 +60,7 @@ export interface RequestAdmissionDeps {
   readonly sessions: Pick<SessionTracker, 'attached'>;
   readonly watches: WatchHub;
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
-  readonly gate: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
+  readonly authorizer: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
   readonly authzPrecheck: AuthzPrecheck;
 }
 
@@ -183,7 +183,7 @@ export class RequestAdmission {
     const slot = connection.open(request.id, this.#computeDeadline(request.timeoutMs));
     if (denial === undefined) return changes.add(sender, request.body, slot);
     const bodyHash = hashBody(kind, request.body);
-    const body = encodeBody({ kind: 'refuse', bodyHash, refusal: denial });
+    const body = encodeBody({ kind: 'refuse', bodyHash, rejection: denial });
     changes.add({ ...sender, kind: 'refuse' }, body, slot);
   }
 
@@ -231,7 +231,7 @@ export class RequestAdmission {
 
   #read(connection: ClientConnection, request: ReadRequest): void {
     const { query } = request;
-    if (query.type === 'several' && query.queries.length > POINT_READS_MAX)
+    if (query.type === 'batch' && query.queries.length > POINT_READS_MAX)
       return connection.reject(
         request.id,
         notApplied(
@@ -270,7 +270,7 @@ export class RequestAdmission {
     if (root === ROOT) return request;
     const since = this.#deps.state.tree.stat(root)?.createRevision ?? NO_INDEX;
     const isEarlier = typeof request.start === 'number' && request.start < since;
-    const start = isEarlier ? 'foreign' : request.start;
+    const start = isEarlier ? 'epochChanged' : request.start;
     return { ...request, path: qualifyPath(root, request.path), start };
   }
 
@@ -300,7 +300,7 @@ export class RequestAdmission {
   }
 
   #checkOverload(connection: ClientConnection): Failure | undefined {
-    const { changes, authzPrecheck, gate } = this.#deps;
+    const { changes, authzPrecheck, authorizer } = this.#deps;
     const bytes = changes.bytes + authzPrecheck.bytes;
     if (this.#isShuttingDown)
       return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
@@ -309,7 +309,7 @@ export class RequestAdmission {
     if (changes.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
       return notApplied('OVERLOADED', 'this member has too many pending writes: try again shortly');
     const { quotaKey, identities } = connection.binding;
-    if (changes.isFullFor(quotaKey, () => gate.isOperator(identities)))
+    if (changes.isFullFor(quotaKey, () => authorizer.isOperator(identities)))
       return notApplied(
         'OVERLOADED',
         `most pending writes on this member come from ${quotaKey || 'clients like this one'}: try again shortly`,
@@ -347,7 +347,8 @@ export class RequestAdmission {
     { identities, quotaKey }: SessionBinding,
     usage: ResourceUsage,
   ): string | undefined {
-    if (withinFairShare(usage, () => this.#deps.gate.isOperator(identities))) return undefined;
+    if (withinFairShare(usage, () => this.#deps.authorizer.isOperator(identities)))
+      return undefined;
     const { limit, used, usedByClient } = usage;
     return `${used} of ${limit} in use, ${usedByClient} by ${quotaKey || 'clients like this one'}`;
   }
@@ -359,7 +360,7 @@ export class RequestAdmission {
 
   /** Rejects a client that has no role, so that it cannot add entries to the Raft log. */
   #checkHasAnyRole({ binding }: ClientConnection): Failure | undefined {
-    const error = this.#deps.gate.checkNamespaceAccess(binding.identities, binding.root);
+    const error = this.#deps.authorizer.checkNamespaceAccess(binding.identities, binding.root);
     return error === undefined ? undefined : notApplied('DENIED', error);
   }
 

@@ -28,7 +28,7 @@ interface SelfCheckDeps {
   readonly config: {
     readonly name: string;
     readonly dataDir: string;
-    readonly tls?: { readonly source: { readonly problem: string | undefined } } | undefined;
+    readonly tls?: { readonly source: { readonly reloadError: string | undefined } } | undefined;
     readonly recentLog?: Pick<BufferingLogger, 'since'>;
   };
   readonly connectionsMax: number;
@@ -77,7 +77,7 @@ async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<Mem
   const { config, connectionsMax, diskSpace, member } = deps;
   const loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS });
   loopDelay.enable();
-  const [writes, ways] = await Promise.all([
+  const [writes, peerProbes] = await Promise.all([
     timeWrites(config.dataDir),
     probePeers(member.members(), config.name),
   ]);
@@ -91,8 +91,8 @@ async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<Mem
     memory: readMemory(),
     load: { average: loadavg()[0]!, processors: availableParallelism(), eventLoopLagMs },
     disk: { freeBytes, totalBytes, ...writes },
-    peerProbes: ways,
-    certificateError: config.tls?.source.problem ?? '',
+    peerProbes,
+    certificateError: config.tls?.source.reloadError ?? '',
   };
 }
 

@@ -142,17 +142,18 @@ function ensureNoUnknownMembers(
   summary: DataDirSummary,
   hasCredentials: boolean,
 ): void {
-  const { history, inForce } = summary;
+  const { clusterEpoch, inForce } = summary;
   const knownMembers = inForce.flatMap(({ voters, learners }) => [...voters, ...learners]);
   for (const { voter, response } of probes) {
     if (response === 'closed') throw unknownClusterStateError(voter, hasCredentials);
-    if (typeof response !== 'object' || response.clusterId !== history.lineage) continue;
-    if (response.generation > history.generation) throw alreadyRecoveredError(response, history);
+    if (typeof response !== 'object' || response.clusterId !== clusterEpoch.clusterId) continue;
+    if (response.generation > clusterEpoch.generation)
+      throw alreadyRecoveredError(response, clusterEpoch);
     // Ignore a new member that is still waiting for the lost majority. It joins the recovered
     // cluster automatically.
     if (response.empty) continue;
     const isSameEpoch =
-      response.generation === history.generation && response.mark === history.mark;
+      response.generation === clusterEpoch.generation && response.nonce === clusterEpoch.nonce;
     if (isSameEpoch && knownMembers.every(({ id }) => id !== response.memberId))
       throw new RollcallError(
         'QUORUM_AT_RISK',
@@ -164,12 +165,12 @@ function ensureNoUnknownMembers(
 
 function alreadyRecoveredError(
   { name, generation }: BootstrapMessage,
-  history: ClusterEpoch,
+  clusterEpoch: ClusterEpoch,
 ): RollcallError {
   return new RollcallError(
     'WRONG_CLUSTER',
     `the cluster was already recovered: ${name} is running in generation ${generation}, ` +
-      `but these data directories are from ${formatEpochToken(history)}. Join the recovered cluster`,
+      `but these data directories are from ${formatEpochToken(clusterEpoch)}. Join the recovered cluster`,
   );
 }
 

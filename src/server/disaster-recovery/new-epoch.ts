@@ -23,7 +23,7 @@ import { createCryptoRandom, openStorage } from '../../storage/open.js';
 import type { ReplayedState, Survivor } from './survivor.js';
 
 export interface NewEpochOptions {
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** The first log index of the new epoch. */
   readonly index: Index;
   /** The actor and time of the recovery, for the audit log. */
@@ -46,25 +46,25 @@ const REASON_LENGTH_MAX = 250;
 
 export async function writeRecoveredDataDir(
   directory: string,
-  { holding, opened }: Survivor,
+  { summary, opened }: Survivor,
   { tree, time }: ReplayedState,
-  { history, index, actor, nowMs }: NewEpochOptions,
+  { clusterEpoch, index, actor, nowMs }: NewEpochOptions,
 ): Promise<void> {
-  const { name, configuration, last } = holding;
-  const self = createNewSelf(name, configuration, ({ id }) => id === holding.memberId);
+  const { name, configuration, last } = summary;
+  const self = createNewSelf(name, configuration, ({ id }) => id === summary.memberId);
   const voterNames = configuration.voters.map((voter) => voter.name).join(', ');
   const reason = `a majority of ${voterNames} was lost`;
-  const act = {
+  const change = {
     action: 'recover',
-    subject: `generation ${history.generation}`,
+    subject: `generation ${clusterEpoch.generation}`,
     actor,
     reason,
   } as const;
-  const singleMemberConfig = toSingleMemberConfiguration(configuration, self, act);
+  const singleMemberConfig = toSingleMemberConfiguration(configuration, self, change);
   tree.reconfigure(singleMemberConfig, { revision: index, term: last.term, time: nowMs });
   const snapshot = { index, term: last.term, configuration: singleMemberConfig };
   await saveChanges(opened.checkpoints, tree, { snapshot, time, digest: tree.digest() });
-  await initializeEpoch(directory, { history, self }, (await opened.checkpoints.load())!);
+  await initializeEpoch(directory, { clusterEpoch, self }, (await opened.checkpoints.load())!);
 }
 
 /**
@@ -98,16 +98,16 @@ export function createNewSelf(
 export function toSingleMemberConfiguration(
   configuration: Configuration,
   self: ConfiguredMember,
-  act: MembershipChange | undefined,
+  change: MembershipChange | undefined,
 ): Configuration {
-  const { act: _, barred: previouslyBarred, ...preserved } = configuration;
+  const { change: _, barred: previouslyBarred, ...preserved } = configuration;
   const barred = previouslyBarred?.filter((name) => name !== self.name) ?? [];
   return {
     ...preserved,
     voters: [self],
     learners: [],
     ...(barred.length > 0 && { barred }),
-    ...(act && { act: { ...act, reason: act.reason.slice(0, REASON_LENGTH_MAX) } }),
+    ...(change && { change: { ...change, reason: change.reason.slice(0, REASON_LENGTH_MAX) } }),
   };
 }
 
@@ -137,13 +137,19 @@ export async function saveChanges(
  */
 export async function initializeEpoch(
   directory: string,
-  { history, self }: { readonly history: ClusterEpoch; readonly self: ConfiguredMember },
+  { clusterEpoch, self }: { readonly clusterEpoch: ClusterEpoch; readonly self: ConfiguredMember },
   stored: StoredState,
   advanceState: (checkpoints: CheckpointStore) => Promise<SnapshotMeta> = async () =>
     stored.meta.snapshot,
 ): Promise<void> {
-  const founders = { voters: [self], learners: [] };
-  const identity: Identity = { memberId: self.id, history, founders, boot: 1, name: self.name };
+  const initialConfiguration = { voters: [self], learners: [] };
+  const identity: Identity = {
+    memberId: self.id,
+    clusterEpoch,
+    initialConfiguration,
+    boot: 1,
+    name: self.name,
+  };
   const storage = await openStorage(directory);
   try {
     await storage.writeIdentity(identity);

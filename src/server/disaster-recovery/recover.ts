@@ -30,7 +30,7 @@ import {
 
 export interface RecoverOptions extends ClusterDownCheckOptions {
   /** The surviving data directories. */
-  readonly folders: readonly string[];
+  readonly dataDirs: readonly string[];
   /**
    * The new data directory. It must not exist, be empty, or be one of the surviving directories.
    */
@@ -46,16 +46,16 @@ export type { PeerAuthConfig } from './ensure-cluster-down.js';
 export type { DataDirSummary } from './survivor.js';
 
 export interface Recovery {
-  readonly holdings: readonly DataDirSummary[];
+  readonly summaries: readonly DataDirSummary[];
   /** The data directories that could not be read, with the reason. */
-  readonly unreadable: readonly { readonly folder: string; readonly problem: string }[];
-  readonly taken: DataDirSummary;
+  readonly unreadable: readonly { readonly directory: string; readonly error: string }[];
+  readonly selected: DataDirSummary;
   /**
    * Voters that are still running. They are too few for a quorum, but their disks may have newer
    * data.
    */
-  readonly answering: readonly ConfiguredMember[];
-  readonly history: ClusterEpoch;
+  readonly responding: readonly ConfiguredMember[];
+  readonly clusterEpoch: ClusterEpoch;
   /**
    * The path to which the previous content of the new data directory was moved, if there was any.
    */
@@ -68,12 +68,13 @@ export interface Recovery {
  * if they belong to different clusters or epochs, or the cluster was already recovered.
  */
 export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
-  const { folders, out } = options;
-  const isSurvivingDir = (path: string) => folders.some((folder) => isSameDirectory(folder, path));
+  const { dataDirs, out } = options;
+  const isSurvivingDir = (path: string) =>
+    dataDirs.some((directory) => isSameDirectory(directory, path));
   const existingDataHint = isSurvivingDir(out)
     ? undefined
     : 'specify a new directory, or list this one among the surviving directories too';
-  return withNewDataDir(out, { protectedDirs: folders, existingDataHint }, async (dataDir) => {
+  return withNewDataDir(out, { protectedDirs: dataDirs, existingDataHint }, async (dataDir) => {
     const survivors: Survivor[] = [];
     try {
       return await recover(options, dataDir, survivors);
@@ -90,24 +91,28 @@ async function recover(
 ): Promise<Recovery> {
   const { isDryRun, actor, clock } = options;
   const unreadable = await openSurvivors(options, scratchDir, survivors);
-  const holdings = survivors.map(({ holding }) => holding);
+  const summaries = survivors.map(({ summary }) => summary);
   const [best, state] = await replayFurthest(survivors, unreadable);
   // Put the most advanced log last, so that its voter addresses take precedence.
-  const inForce = rankByLogProgress(holdings)
+  const inForce = rankByLogProgress(summaries)
     .reverse()
     .flatMap((holding) => holding.inForce);
-  const answering = await ensureClusterDown({ ...best.holding, inForce }, options);
-  if (!isDryRun) ensureNoLiveVoters(answering);
+  const responding = await ensureClusterDown({ ...best.summary, inForce }, options);
+  if (!isDryRun) ensureNoLiveVoters(responding);
   const nowMs = clock.wallMs();
-  const highestIndex = Math.max(...holdings.map(({ last }) => last.index));
+  const highestIndex = Math.max(...summaries.map(({ last }) => last.index));
   const index = firstIndexAfter(highestIndex, nowMs);
-  const { lineage } = best.holding.history;
-  const history = { lineage, generation: nextGeneration(holdings), mark: generateEpochNonce() };
-  const recovery = { holdings, unreadable, taken: best.holding, answering, history };
+  const { clusterId } = best.summary.clusterEpoch;
+  const clusterEpoch = {
+    clusterId,
+    generation: nextGeneration(summaries),
+    nonce: generateEpochNonce(),
+  };
+  const recovery = { summaries, unreadable, selected: best.summary, responding, clusterEpoch };
   if (isDryRun) return recovery;
-  const stagedDir = join(scratchDir, 'made');
-  await writeRecoveredDataDir(stagedDir, best, state, { history, index, actor, nowMs });
-  return { ...recovery, before: await commit(stagedDir, nowMs, best.holding.folder) };
+  const stagedDir = join(scratchDir, 'staged');
+  await writeRecoveredDataDir(stagedDir, best, state, { clusterEpoch, index, actor, nowMs });
+  return { ...recovery, before: await commit(stagedDir, nowMs, best.summary.directory) };
 }
 
 function isSameDirectory(first: string, other: string): boolean {
@@ -119,13 +124,13 @@ function isSameDirectory(first: string, other: string): boolean {
  * does not prevent using the others.
  */
 async function openSurvivors(
-  { folders, out }: RecoverOptions,
+  { dataDirs, out }: RecoverOptions,
   scratchDir: string,
   survivors: Survivor[],
-): Promise<{ folder: string; problem: string }[]> {
-  const unreadable: { folder: string; problem: string }[] = [];
+): Promise<{ directory: string; error: string }[]> {
+  const unreadable: { directory: string; error: string }[] = [];
   const seenPaths = new Set<string>();
-  for (const dir of folders) {
+  for (const dir of dataDirs) {
     const path = await realpath(dir).catch(() => dir);
     if (seenPaths.has(path)) continue;
     seenPaths.add(path);
@@ -137,8 +142,8 @@ async function openSurvivors(
     } catch (error) {
       if (!isRollcallError(error, 'CORRUPT')) throw error;
       unreadable.push({
-        folder: dir,
-        problem: 'identity.json is corrupt, so the member it belongs to is unknown',
+        directory: dir,
+        error: 'identity.json is corrupt, so the member it belongs to is unknown',
       });
     }
   }
@@ -151,15 +156,15 @@ async function openSurvivors(
  */
 async function replayFurthest(
   survivors: readonly Survivor[],
-  unreadable: { folder: string; problem: string }[],
+  unreadable: { directory: string; error: string }[],
 ): Promise<[Survivor, ReplayedState]> {
-  for (const summary of rankByLogProgress(survivors.map((candidate) => candidate.holding))) {
-    const survivor = survivors.find((candidate) => candidate.holding === summary)!;
+  for (const summary of rankByLogProgress(survivors.map((candidate) => candidate.summary))) {
+    const survivor = survivors.find((candidate) => candidate.summary === summary)!;
     const replayResult = await replayLog(survivor);
     if (typeof replayResult !== 'string') return [survivor, replayResult];
-    unreadable.push({ folder: summary.folder, problem: replayResult });
+    unreadable.push({ directory: summary.directory, error: replayResult });
   }
-  const reasons = unreadable.map(({ folder, problem }) => `${folder}: ${problem}`);
+  const reasons = unreadable.map(({ directory, error }) => `${directory}: ${error}`);
   throw new RollcallError(
     'CORRUPT',
     ['none of these data directories contains an intact state', ...reasons].join('; '),

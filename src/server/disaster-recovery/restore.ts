@@ -67,11 +67,11 @@ export function restoreBackup(options: RestoreOptions) {
     const index = firstIndexAfter(snapshot.index, nowMs);
     const { name = head.member } = options;
     const self = createNewSelf(name, snapshot.configuration, (member) => member.name === name);
-    const history = createRestoredEpoch(head, { self, nowMs, replaces: options.replaces });
-    const stagedDir = join(scratchDir, 'made');
+    const clusterEpoch = createRestoredEpoch(head, { self, nowMs, replaces: options.replaces });
+    const stagedDir = join(scratchDir, 'staged');
     const affectedRows = new RestoreAffectedRows();
     const stored = { meta: head.meta, rows: affectedRows.collectFrom(rows) };
-    await initializeEpoch(stagedDir, { history, self }, stored, async (store) => {
+    await initializeEpoch(stagedDir, { clusterEpoch, self }, stored, async (store) => {
       const context = { revision: index, term: snapshot.term, time: Math.max(time, nowMs) };
       const tree = affectedRows.load(snapshot.index);
       const digestBefore = tree.digest();
@@ -93,7 +93,7 @@ export function restoreBackup(options: RestoreOptions) {
     });
     /** The path to which the previous content of the data directory was moved, if there was any. */
     const before = await commit(stagedDir, nowMs);
-    return { head, history, self, before };
+    return { head, clusterEpoch, self, before };
   });
 }
 
@@ -109,7 +109,7 @@ interface RestoreEpochOptions {
  * unknown.
  */
 function createRestoredEpoch(
-  { cluster, history }: BackupHeader,
+  { cluster, clusterEpoch }: BackupHeader,
   { self, nowMs, replaces }: RestoreEpochOptions,
 ): ClusterEpoch {
   if (replaces === undefined) return initialEpoch(computeClusterId([self]));
@@ -118,8 +118,8 @@ function createRestoredEpoch(
       'INVALID_ARGUMENT',
       `the backup is from cluster ${cluster}, so it cannot replace cluster ${replaces}`,
     );
-  const generation = Math.max(history.generation + 1, Math.floor(nowMs / 1_000));
-  return { lineage: history.lineage, generation, mark: generateEpochNonce() };
+  const generation = Math.max(clusterEpoch.generation + 1, Math.floor(nowMs / 1_000));
+  return { clusterId: clusterEpoch.clusterId, generation, nonce: generateEpochNonce() };
 }
 
 function createRestoreAuditEntry({ cluster, member, takenMs, meta }: BackupHeader, actor: string) {

@@ -21,10 +21,10 @@ import { DEFAULT_TUNING } from '../tuning.js';
 
 /** Summary of the identity and log in a surviving data directory. */
 export interface DataDirSummary {
-  readonly folder: string;
+  readonly directory: string;
   readonly name: string;
   readonly memberId: MemberId;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   /** The later cluster epoch that superseded this member's, if it learned of one. */
   readonly endedBy: ClusterEpoch | undefined;
   /** The last log entry. Index 0 means that no entry is intact. */
@@ -65,7 +65,7 @@ export type Survivor = Awaited<ReturnType<typeof openSurvivor>>;
 export async function openSurvivor(dir: string, copyDir: string, isLocked = false) {
   if (!isLocked) await lockAndFinishSwap(dir);
   const identity = await readDataDirIdentity(dir);
-  if (identity?.history === undefined)
+  if (identity?.clusterEpoch === undefined)
     throw new RollcallError(
       'INVALID_ARGUMENT',
       `${dir} does not contain the data of a cluster member`,
@@ -81,10 +81,10 @@ export async function openSurvivor(dir: string, copyDir: string, isLocked = fals
     storage = await openStorage(copyDir);
     const opened = await storage.openLog();
     ensureSupportedVersion(opened, DEFAULT_TUNING.maxSupportedVersion);
-    const { name = dir, memberId, history, endedBy } = identity;
-    const identityFields = { folder: dir, name, memberId, history, endedBy };
-    const holding: DataDirSummary = { ...identityFields, ...describeLog(opened) };
-    return { holding, opened, close };
+    const { name = dir, memberId, clusterEpoch, endedBy } = identity;
+    const identityFields = { directory: dir, name, memberId, clusterEpoch, endedBy };
+    const summary: DataDirSummary = { ...identityFields, ...describeLog(opened) };
+    return { summary, opened, close };
   } catch (error) {
     await close();
     throw error;
@@ -95,7 +95,7 @@ export async function openSurvivor(dir: string, copyDir: string, isLocked = fals
  * Replays the log and returns the resulting state, or an error message if it cannot be rebuilt.
  * Call only once per survivor.
  */
-export async function replayLog({ opened, holding }: Survivor): Promise<ReplayedState | string> {
+export async function replayLog({ opened, summary }: Survivor): Promise<ReplayedState | string> {
   const { checkpoints, recovered } = opened;
   const state = await readState(opened, DEFAULT_TUNING);
   const hasCompleteLog = recovered.base.index === 0;
@@ -103,7 +103,7 @@ export async function replayLog({ opened, holding }: Survivor): Promise<Replayed
   if (typeof state === 'string') await checkpoints.setAside();
   const { tree, time } = typeof state === 'string' ? { tree: new Tree(), time: 0 } : state;
   for (const run of recovered.runs) applyRun(tree, run);
-  return { tree, time: Math.max(time, holding.time) };
+  return { tree, time: Math.max(time, summary.time) };
 }
 
 /**
@@ -162,15 +162,17 @@ const INDEXES_PER_SECOND = 2 ** 20;
  * cluster epoch, or without an intact entry, are omitted. Performs no I/O.
  */
 export function rankByLogProgress(summaries: readonly DataDirSummary[]): DataDirSummary[] {
-  const clusterIds = new Set(summaries.map(({ history }) => history.lineage));
+  const clusterIds = new Set(summaries.map(({ clusterEpoch }) => clusterEpoch.clusterId));
   if (clusterIds.size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
       `these data directories belong to different clusters: ${summaries.map(describeDataDir).join(', ')}`,
     );
-  const generation = Math.max(...summaries.map(({ history }) => history.generation));
-  const latestEpoch = summaries.filter(({ history }) => history.generation === generation);
-  if (new Set(latestEpoch.map(({ history }) => history.mark)).size > 1)
+  const generation = Math.max(...summaries.map(({ clusterEpoch }) => clusterEpoch.generation));
+  const latestEpoch = summaries.filter(
+    ({ clusterEpoch }) => clusterEpoch.generation === generation,
+  );
+  if (new Set(latestEpoch.map(({ clusterEpoch }) => clusterEpoch.nonce)).size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
       `the cluster was recovered twice, and these data directories come from both recoveries: ${latestEpoch.map(describeDataDir).join(', ')}`,
@@ -180,8 +182,8 @@ export function rankByLogProgress(summaries: readonly DataDirSummary[]): DataDir
     .sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
 }
 
-function describeDataDir({ folder, history }: DataDirSummary): string {
-  return `${folder} (${formatEpochToken(history)})`;
+function describeDataDir({ directory, clusterEpoch }: DataDirSummary): string {
+  return `${directory} (${formatEpochToken(clusterEpoch)})`;
 }
 
 /**
@@ -203,6 +205,9 @@ export function firstIndexAfter(highestIndex: number, nowMs: number): Index {
 
 /** Returns a generation higher than any that the surviving data directories know of. */
 export function nextGeneration(summaries: readonly DataDirSummary[]): number {
-  const epochs = summaries.flatMap(({ history, endedBy }) => [history, endedBy ?? history]);
+  const epochs = summaries.flatMap(({ clusterEpoch, endedBy }) => [
+    clusterEpoch,
+    endedBy ?? clusterEpoch,
+  ]);
   return Math.max(...epochs.map(({ generation }) => generation)) + 1;
 }

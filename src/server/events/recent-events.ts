@@ -14,7 +14,7 @@ import {
   COMMON_ATTRIBUTE_NAMES,
   type CommonAttribute,
   type LeaderEvent,
-  type RecentEvents as Timeline,
+  type RecentEvents as RecentEventList,
 } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_INDEX, type Revision } from '../../model/ids.js';
@@ -105,7 +105,7 @@ export class RecentEvents {
    * Returns the events that lasted until `from` (milliseconds since the Unix epoch) or later. If
    * `instance` is given, returns only the bulk change in which it last left.
    */
-  timeline(from: number, instance = ''): Timeline {
+  timeline(from: number, instance = ''): RecentEventList {
     if (instance !== '') {
       const events = this.#findDepartureEvent(instance).filter(({ until }) => until >= from);
       return { since: this.#since, events };
@@ -365,7 +365,9 @@ class BulkChange {
   /** The aggregated event, cached until another instance is added. */
   get event(): BulkChangeEvent {
     const shares = () =>
-      [...this.#attributeCounts].flatMap(([trait, counts]) => mostCommonValues(trait, counts));
+      [...this.#attributeCounts].flatMap(([attribute, counts]) =>
+        mostCommonValues(attribute, counts),
+      );
     this.#event ??= { ...this.#stats, names: [...this.#names], commonAttributes: shares() };
     return this.#event;
   }

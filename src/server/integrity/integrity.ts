@@ -125,10 +125,10 @@ export class IntegrityMonitor {
    * Returns the mismatch if this member's digest differs from the majority's, in which case it must
    * fence itself.
    */
-  findOwnMismatch(): DigestMismatch | undefined {
+  findLocalMismatch(): DigestMismatch | undefined {
     if (this.#deps.quarantine.isOn) return undefined;
     const nowMs = this.#deps.clock.nowMs();
-    const mismatch = this.#comparison.findOwnMismatch(nowMs);
+    const mismatch = this.#comparison.findLocalMismatch(nowMs);
     this.#updateDivergence(nowMs);
     return mismatch;
   }
@@ -156,7 +156,7 @@ export class IntegrityMonitor {
 
 export interface DigestMismatch {
   readonly revision: Revision;
-  readonly own: string;
+  readonly local: string;
   readonly majority: string;
 }
 
@@ -240,7 +240,7 @@ export class DigestComparison {
    * Evaluates new digests. Returns the revision and digests if this member differs from the
    * majority.
    */
-  findOwnMismatch(nowMs: number): DigestMismatch | undefined {
+  findLocalMismatch(nowMs: number): DigestMismatch | undefined {
     if (!this.#hasNewDigests) return undefined;
     this.#hasNewDigests = false;
     for (const [revision, localDigest] of this.#digests.get(this.#deps.self) ?? []) {
@@ -250,7 +250,7 @@ export class DigestComparison {
       if (majority === undefined) this.#recordDisagreement({ revision, digests }, nowMs);
       else if (majority !== localDigest) {
         this.mismatches++;
-        return { revision, own: localDigest, majority };
+        return { revision, local: localDigest, majority };
       } else this.#recordAgreement(revision, digests);
     }
     return undefined;

@@ -421,8 +421,8 @@ export class Leadership {
     if (this.#isDiskStalled) this.#stepDown();
   }
 
-  setDiskHealth(health: 'ok' | 'sick'): void {
-    this.#isDiskStalled = health === 'sick';
+  setDiskHealth(health: 'ok' | 'stalled'): void {
+    this.#isDiskStalled = health === 'stalled';
     // A transfer in progress counts as an attempt, so that a flapping disk does not start a new one
     // each time.
     this.#hasTriedTransfer = this.#deps.raft.isTransferring;
@@ -442,7 +442,7 @@ export class Leadership {
   }
 
   #updateFitness(): void {
-    const fitness = this.#isDiskStalled ? 'sick' : 'fit';
+    const fitness = this.#isDiskStalled ? 'stalled' : 'healthy';
     this.#deps.raft.setHealth(this.#isQuarantined ? 'quarantined' : fitness);
   }
 

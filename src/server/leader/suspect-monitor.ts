@@ -71,7 +71,7 @@ interface Hold {
   readonly reason: 'cut' | 'probe' | 'recovery';
   readonly until: number;
   /** For `probe`: since when other instances appear to have answered. */
-  answeredAt?: number | undefined;
+  servedAt?: number | undefined;
 }
 
 interface SuspectTimer {
@@ -322,11 +322,11 @@ export class SuspectMonitor {
         (sessions.getLastTouchTime(owner) ?? since) < since;
       const { servedForAnySide } = this.#predictServed(service, isSilent);
       for (const [path, timer] of probed) {
-        const answeredAt = servedForAnySide.has(path)
+        const servedAt = servedForAnySide.has(path)
           ? undefined
-          : (timer.hold!.answeredAt ?? sessions.now);
-        timer.hold!.answeredAt = answeredAt;
-        if (answeredAt !== undefined && answeredAt + PROBE_REPORT_MS <= sessions.now)
+          : (timer.hold!.servedAt ?? sessions.now);
+        timer.hold!.servedAt = servedAt;
+        if (servedAt !== undefined && servedAt + PROBE_REPORT_MS <= sessions.now)
           timer.hold = undefined;
       }
     }

@@ -161,7 +161,7 @@ export class MemberChanges {
         return this.#reply(requester, rejectedResponse(plan.code, plan.text));
       case 'nothing':
         return this.#reply(requester, { ...successResponse(plan.text), isSettled: plan.isSettled });
-      case 'lead':
+      case 'transferLeader':
         if (!raft.transferLeadership(plan.to)) return this.#reply(requester, BUSY_RESPONSE);
         this.#pending.push({ ...requester, text: plan.text, transferTarget: plan.to });
         return;
@@ -217,7 +217,7 @@ export class MemberChanges {
     { from, number }: Pick<PendingChange, 'from' | 'number'>,
     response: MembershipResponse,
   ): void {
-    this.#deps.outgoing.send(from, { type: 'membershipAnswer', number, answer: response });
+    this.#deps.outgoing.send(from, { type: 'membershipResponse', number, response });
   }
 
   #buildClusterView(): ClusterView {
@@ -256,8 +256,8 @@ export class MemberChanges {
 
 /** Adds the actor and reason to a plan's audit entry. */
 function withAuditInfo(plan: Plan, operator: MembershipActor): Plan {
-  if (plan.type !== 'change' || plan.next.act === undefined) return plan;
-  return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...operator } } };
+  if (plan.type !== 'change' || plan.next.change === undefined) return plan;
+  return { ...plan, next: { ...plan.next, change: { ...plan.next.change, ...operator } } };
 }
 
 const BUSY_RESPONSE = rejectedResponse(
@@ -334,7 +334,7 @@ export class MembershipRequestForwarder {
     outgoing.send(leader, { type: 'membership', number, request });
   }
 
-  handleReply({ number, answer: response }: MembershipReply): void {
+  handleReply({ number, response }: MembershipReply): void {
     const pending = this.#pendingRequests.get(number);
     this.#pendingRequests.delete(number);
     pending?.respond(response);

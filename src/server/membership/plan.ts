@@ -44,7 +44,7 @@ export interface ClusterView {
 
 export type Plan =
   | { readonly type: 'change'; readonly next: Configuration; readonly text: string }
-  | { readonly type: 'lead'; readonly to: MemberId; readonly text: string }
+  | { readonly type: 'transferLeader'; readonly to: MemberId; readonly text: string }
   | { readonly type: 'nothing'; readonly text: string; readonly isSettled: boolean }
   | { readonly type: 'refused'; readonly code: ErrorCode; readonly text: string };
 
@@ -63,7 +63,9 @@ export function planMemberAction(cluster: ClusterView, action: MemberAction, nam
   }
   if (matches.length > 1) return planDuringReplacement(cluster, action, matches.at(-1)!);
   if (action === 'remove') return planRemoval(cluster, member);
-  return action === 'transfer-leader' ? planLead(cluster, member) : planPromotion(cluster, member);
+  return action === 'transfer-leader'
+    ? planLeaderTransfer(cluster, member)
+    : planPromotion(cluster, member);
 }
 
 /**
@@ -114,7 +116,7 @@ function planRemoval(cluster: ClusterView, { id, name }: ConfiguredMember): Plan
   return planChange(cluster, next, text, ['memberRemove', name]);
 }
 
-function planLead(cluster: ClusterView, { id, name }: ConfiguredMember): Plan {
+function planLeaderTransfer(cluster: ClusterView, { id, name }: ConfiguredMember): Plan {
   const isVoter = cluster.configuration.voters.some((voter) => voter.id === id);
   if (!isVoter)
     return rejectedPlan(
@@ -128,7 +130,11 @@ function planLead(cluster: ClusterView, { id, name }: ConfiguredMember): Plan {
       'QUORUM_AT_RISK',
       `${name} is unreachable: start it, or choose another member`,
     );
-  return { type: 'lead', to: id, text: `${name} becomes the leader; the quorum is unchanged` };
+  return {
+    type: 'transferLeader',
+    to: id,
+    text: `${name} becomes the leader; the quorum is unchanged`,
+  };
 }
 
 function planPromotion(cluster: ClusterView, member: ConfiguredMember): Plan {
@@ -409,7 +415,7 @@ function planChange(
   [action, subject]: AuditAction,
 ): Plan {
   const { self } = cluster;
-  const next = { ...proposed, act: { action, subject, actor: '', reason: '' } };
+  const next = { ...proposed, change: { action, subject, actor: '', reason: '' } };
   const isReachable = ({ id }: ConfiguredMember) => id === self || cluster.isReachable(id);
   const reachableCount = next.voters.filter(isReachable).length;
   const quorum = quorumSize(next.voters.length);

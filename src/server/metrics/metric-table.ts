@@ -66,7 +66,7 @@ const GAUGES: UnlabelledMetrics = {
   ],
   watch_compact_revision: [
     'Oldest revision from which a watch can resume without a snapshot.',
-    (r) => r.history.floor,
+    (r) => r.history.compactRevision,
   ],
   history_events: ['Number of events retained for resuming watches.', (r) => r.history.events],
   history_bytes: [
@@ -160,8 +160,8 @@ const LABELLED: MetricTable = {
   cluster_info: {
     type: 'gauge',
     help: 'Always 1. The labels give the cluster ID and generation, which change when the cluster is replaced or recovered.',
-    values: ({ clusterEpoch: { lineage, generation } }) => [
-      { value: 1, labels: { cluster_id: lineage, generation: String(generation) } },
+    values: ({ clusterEpoch: { clusterId, generation } }) => [
+      { value: 1, labels: { cluster_id: clusterId, generation: String(generation) } },
     ],
   },
   resource_used: resourceMetric('Current use of each resource that clients share.', 'used'),
@@ -233,8 +233,8 @@ const LABELLED: MetricTable = {
   call_reports_total: {
     type: 'counter',
     help: 'Call reports from callers, by result: taken (accepted) or refused (wholly or partly rejected).',
-    values: ({ calls: { taken, refused } }) => [
-      { value: taken - refused, labels: { result: 'taken' } },
+    values: ({ calls: { received, refused } }) => [
+      { value: received - refused, labels: { result: 'accepted' } },
       { value: refused, labels: { result: 'refused' } },
     ],
   },
@@ -331,8 +331,8 @@ function toSamples(counts: readonly ServiceCount[]): Sample[] {
  */
 export function limitServiceLabels<Count extends ServiceCount>(counts: readonly Count[]): Count[] {
   const names = [...new Set(counts.map(({ service }) => service))].sort();
-  const keptNames = new Set(names.slice(0, SERVICES_MAX));
+  const retainedNames = new Set(names.slice(0, SERVICES_MAX));
   return counts.map((count) =>
-    keptNames.has(count.service) ? count : { ...count, service: OTHER_SERVICES_LABEL },
+    retainedNames.has(count.service) ? count : { ...count, service: OTHER_SERVICES_LABEL },
   );
 }

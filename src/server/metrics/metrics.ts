@@ -254,7 +254,7 @@ interface CertificateSource {
   /** The certificate in use. Its expiry time is in milliseconds since the Unix epoch. */
   readonly current: { readonly expiresAt: number };
   /** The reason why the latest certificate files were rejected, if they were. */
-  readonly problem: string | undefined;
+  readonly reloadError: string | undefined;
 }
 
 /**
@@ -284,7 +284,7 @@ function registerCertificate(registry: Registry) {
     ],
     certificate_refused: [
       '1 while the latest certificate files are invalid and the previous ones stay in use.',
-      ({ problem }) => (problem === undefined ? 0 : 1),
+      ({ reloadError: error }) => (error === undefined ? 0 : 1),
     ],
   });
 }

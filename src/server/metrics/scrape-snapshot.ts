@@ -39,7 +39,11 @@ export interface ScrapeSnapshot {
   readonly confirmationAgeMs: number;
   readonly log: Member['logStats'] & { readonly firstIndex: number };
   readonly checkpoint: Member['checkpointStats'];
-  readonly history: { readonly floor: number; readonly events: number; readonly bytes: number };
+  readonly history: {
+    readonly compactRevision: number;
+    readonly events: number;
+    readonly bytes: number;
+  };
   readonly stats: Readonly<ReturnType<typeof readCoreStats>>;
   readonly sessions: number;
   readonly nodes: number;
@@ -55,7 +59,7 @@ export interface ScrapeSnapshot {
     /** The most called services of the default namespace. */
     readonly services: readonly { readonly service: string; readonly times: CallTimes }[];
     /** Number of call reports received, and number of those that were rejected. */
-    readonly taken: number;
+    readonly received: number;
     readonly refused: number;
   };
   /** Number of voters that can fail before writes stop, or -1 if writes have stopped. */
@@ -136,7 +140,7 @@ export function createSnapshotReader(
     const { role, term, commitIndex, appliedIndex } = core.status();
     const { current, limit, opened, refused } = connections;
     return {
-      clusterEpoch: member.status().history,
+      clusterEpoch: member.status().clusterEpoch,
       term,
       commitIndex,
       appliedIndex,
@@ -149,7 +153,7 @@ export function createSnapshotReader(
       log: { ...member.logStats, firstIndex: raft.trimmedIndex + 1 },
       checkpoint: member.checkpointStats,
       history: {
-        floor: tree.compactRevision,
+        compactRevision: tree.compactRevision,
         events: tree.historyEvents,
         bytes: tree.historyBytes,
       },

@@ -47,7 +47,7 @@ export interface ApplierDeps {
   readonly reads: ReadScheduler;
   readonly watches: WatchHub;
   readonly sessions: SessionTracker;
-  readonly gate: ReadAuthorizer;
+  readonly authorizer: ReadAuthorizer;
   readonly recent: RecentEvents;
   readonly counts: Pick<InstanceCounts, 'onApplied' | 'clear'>;
   readonly routing: Pick<RoutingIndex, 'onApplied' | 'clear'>;
@@ -194,7 +194,7 @@ export class Applier {
   /** Sends the outcome to the client if the command was submitted through this member. */
   #respondToOrigin(envelope: Envelope, { applied, missingGrant: denial }: ApplyResult): void {
     if (applied === undefined || !this.#isFromThisMember(envelope)) return;
-    if (denial !== undefined) this.#deps.gate.recordDenial(envelope.identities, denial);
+    if (denial !== undefined) this.#deps.authorizer.recordDenial(envelope.identities, denial);
     const slot = this.#deps.changes.markApplied(envelope.origin.number);
     const { outcome, revision } = applied;
     const { connection } = slot;

@@ -86,7 +86,7 @@ function readCommittedRevision(service: Pick<Service, 'attach'>): Promise<Revisi
   let attachment: Attachment;
   return new Promise<Revision>((resolve, reject) => {
     const onDelivery = (delivery: Delivery): void => {
-      if (delivery.type === 'answer') resolve(delivery.revision);
+      if (delivery.type === 'queryResult') resolve(delivery.revision);
       if (delivery.type !== 'failure') return;
       const { code, message, outcome, retryAfterMs } = delivery;
       reject(new RollcallError(code, message, { outcome, retryAfterMs }));
@@ -101,11 +101,11 @@ function readCommittedRevision(service: Pick<Service, 'attach'>): Promise<Revisi
 }
 
 function buildBackupHeader({ service, clock }: BackupDeps, bytes: Uint8Array): Uint8Array {
-  const { history, cluster, self } = service.status();
+  const { clusterEpoch, cluster, self } = service.status();
   const meta = decodeCheckpointMeta(bytes)!;
   return encodeBackupHeader({
     cluster,
-    history,
+    clusterEpoch,
     member: self.name,
     takenMs: Math.round(clock.wallMs()),
     meta,

@@ -206,27 +206,27 @@ type PermissionChecker = Pick<Tree['rbac'], 'isAllowed'>;
 
 /** Returns whether the client may watch this node only because it has the `register` permission. */
 export function canWatchAsRegistrant(
-  rights: PermissionChecker,
+  permissions: PermissionChecker,
   identities: readonly string[],
   { path, scope }: WatchTarget,
 ): boolean {
   return (
     scope === 'node' &&
     isInstancePath(path) &&
-    !rights.isAllowed(identities, 'read', path) &&
-    rights.isAllowed(identities, 'register', path)
+    !permissions.isAllowed(identities, 'read', path) &&
+    permissions.isAllowed(identities, 'register', path)
   );
 }
 
 /** Returns whether the client's roles allow the watch. */
 export function canWatch(
-  rights: PermissionChecker,
+  permissions: PermissionChecker,
   identities: readonly string[],
   target: WatchTarget,
 ): boolean {
   return (
-    rights.isAllowed(identities, 'read', target.path) ||
-    canWatchAsRegistrant(rights, identities, target)
+    permissions.isAllowed(identities, 'read', target.path) ||
+    canWatchAsRegistrant(permissions, identities, target)
   );
 }
 

@@ -58,8 +58,8 @@ export class WatchHub {
     return this.#count;
   }
 
-  countFor(holder: string): number {
-    return this.#countByQuotaKey.get(holder);
+  countFor(key: string): number {
+    return this.#countByQuotaKey.get(key);
   }
 
   /** Returns whether any event was published to a subscriber since the last call. */
@@ -106,7 +106,7 @@ export class WatchHub {
     subscriber.watches.set(watch.id, watch);
     this.#adjustCounts(watch, 1);
     const { start } = request;
-    if (start === 'snapshot' || start === 'foreign') this.#catchUp.beginSnapshot(watch, start);
+    if (start === 'snapshot' || start === 'epochChanged') this.#catchUp.beginSnapshot(watch, start);
     else if (start !== 'now') markLagging(watch, start);
   }
 
@@ -270,9 +270,9 @@ class WatchCatchUp {
    * Starts a snapshot for a watch. The first page is sent immediately if possible, otherwise during
    * catch-up.
    */
-  beginSnapshot(watch: Watch, reason: 'snapshot' | 'foreign'): void {
-    const isForeign = reason === 'foreign';
-    watch.scan = { cursor: undefined, resync: isForeign, isForeign, restarted: false };
+  beginSnapshot(watch: Watch, reason: 'snapshot' | 'epochChanged'): void {
+    const isEpochChanged = reason === 'epochChanged';
+    watch.scan = { cursor: undefined, resync: isEpochChanged, isEpochChanged, restarted: false };
     markLagging(watch, this.#tree.revision);
     const { subscriber } = watch;
     if (!subscriber.isBlocked && subscriber.laggingCount === 1 && subscriber.hasCapacity)
@@ -309,7 +309,7 @@ class WatchCatchUp {
     watch.scan = {
       cursor: undefined,
       resync: scan?.resync ?? true,
-      isForeign: scan?.isForeign ?? false,
+      isEpochChanged: scan?.isEpochChanged ?? false,
       restarted: scan !== undefined,
     };
   }
@@ -370,13 +370,13 @@ class WatchCatchUp {
    */
   #sendSnapshotPage(watch: Watch): void {
     const { subscriber, id, channel } = watch;
-    const { cursor, resync, isForeign, restarted } = watch.scan!;
+    const { cursor, resync, isEpochChanged, restarted } = watch.scan!;
     const { nodes, next } = readPage(this.#tree, channel, cursor, subscriber.binding);
     const { revision } = this.#tree;
     const complete = next === undefined;
-    const snapshotPage = { nodes, revision, complete, resync, isForeign, restarted };
+    const snapshotPage = { nodes, revision, complete, resync, isEpochChanged, restarted };
     subscriber.pushPage({ type: 'snapshot', watch: id, ...snapshotPage }, estimateBytes(nodes));
-    watch.scan = complete ? undefined : { cursor: next, resync, isForeign, restarted: false };
+    watch.scan = complete ? undefined : { cursor: next, resync, isEpochChanged, restarted: false };
     if (complete) return markCaughtUp(watch);
     markLagging(watch, revision);
     // Move the watch to the end of the map, so that snapshot pages are sent round-robin.

@@ -85,7 +85,7 @@ export interface SnapshotScan {
   readonly cursor: string | undefined;
   readonly resync: boolean;
   /** True if this is a resync because the client's revision is from another cluster epoch. */
-  readonly isForeign: boolean;
+  readonly isEpochChanged: boolean;
   /** True if pages of an earlier scan were sent and must be discarded. */
   readonly restarted: boolean;
 }

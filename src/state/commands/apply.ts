@@ -130,9 +130,9 @@ const COMMAND_HANDLERS: {
   skip: { authorize: allowAll, apply: applyNoop },
   refuse: {
     authorize: allowAll,
-    apply: ({ refusal }, context) => {
-      context.missingGrant = refusal.detail;
-      return refusal;
+    apply: ({ rejection }, context) => {
+      context.missingGrant = rejection.detail;
+      return rejection;
     },
   },
 };

@@ -167,9 +167,9 @@ export function isBlocked(override: Override | undefined, time: number): overrid
 }
 
 function describeBlock({ actor, reason, until }: Override, time: number): string {
-  const by = actor === '' ? 'an operator' : actor;
+  const author = actor === '' ? 'an operator' : actor;
   const reasonText = reason === '' ? '' : ` (${reason})`;
   const durationText =
     until === 0 ? 'until it is unblocked' : `for another ${Math.ceil((until - time) / 1000)} s`;
-  return `was deregistered by ${by}${reasonText}, ${durationText}`;
+  return `was deregistered by ${author}${reasonText}, ${durationText}`;
 }

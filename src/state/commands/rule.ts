@@ -34,14 +34,14 @@ export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
 
 export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcome {
   const { root } = context;
-  const { what, name } = resolveRuleRemoval(body, root);
+  const { ruleKind, name } = resolveRuleRemoval(body, root);
   const { rbac } = context.state;
-  const subject = name === '' ? what : `${what} ${name}`;
-  if (!rbac.has(root, what, name)) return rejected('NO_NODE', subject);
-  const mayLockOut = root === ROOT && rbac.mode === 'enforce' && what !== 'mode';
-  if (mayLockOut && !rbac.hasOtherAdmin(what, name))
-    return rejected('INVALID_ARGUMENT', describeAdminLockout(what, name));
-  rbac.remove(root, what, name);
+  const subject = name === '' ? ruleKind : `${ruleKind} ${name}`;
+  if (!rbac.has(root, ruleKind, name)) return rejected('NO_NODE', subject);
+  const mayLockOut = root === ROOT && rbac.mode === 'enforce' && ruleKind !== 'mode';
+  if (mayLockOut && !rbac.hasOtherAdmin(ruleKind, name))
+    return rejected('INVALID_ARGUMENT', describeAdminLockout(ruleKind, name));
+  rbac.remove(root, ruleKind, name);
   context.audit('access', `${subject} removed`, body);
   return DONE;
 }
@@ -51,11 +51,11 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
  * the token itself, which holds the roles.
  */
 export function resolveRuleRemoval(
-  { what, name }: RemoveRule,
+  { ruleKind, name }: RemoveRule,
   root: string,
-): Pick<RemoveRule, 'what' | 'name'> {
-  const token = what === 'holder' ? parseLocalTokenName(name, root) : undefined;
-  return token === undefined ? { what, name } : { what: 'token', name: token };
+): Pick<RemoveRule, 'ruleKind' | 'name'> {
+  const token = ruleKind === 'holder' ? parseLocalTokenName(name, root) : undefined;
+  return token === undefined ? { ruleKind, name } : { ruleKind: 'token', name: token };
 }
 
 /**
@@ -85,15 +85,17 @@ export function resolveRule(
  * beyond its original expiry. Retrying the rotation changes nothing.
  */
 function withPreviousSecret(
-  { former, ...rule }: TokenRule,
+  { previous, ...rule }: TokenRule,
   existing: TokenRule | undefined,
 ): TokenRule {
-  if (former === undefined || existing === undefined) return rule;
+  if (previous === undefined || existing === undefined) return rule;
   if (existing.hash === rule.hash)
-    return { ...rule, ...(existing.former && { former: existing.former }) };
+    return { ...rule, ...(existing.previous && { previous: existing.previous }) };
   const expiresAt =
-    existing.expiresAt === 0 ? former.expiresAt : Math.min(former.expiresAt, existing.expiresAt);
-  return { ...rule, former: { hash: existing.hash, expiresAt } };
+    existing.expiresAt === 0
+      ? previous.expiresAt
+      : Math.min(previous.expiresAt, existing.expiresAt);
+  return { ...rule, previous: { hash: existing.hash, expiresAt } };
 }
 
 /**
@@ -104,7 +106,7 @@ function withResetRevision(name: string, rule: TokenRule, context: ApplyContext)
   const { rbac } = context.state;
   const existing = rbac.getLocalToken(context.root, name);
   if (existing === undefined) return rule;
-  const isReset = existing.hash !== rule.hash && rule.former === undefined;
+  const isReset = existing.hash !== rule.hash && rule.previous === undefined;
   const resetRevision =
     isReset && rbac.mode === 'enforce' ? context.revision : existing.resetRevision;
   return resetRevision === undefined ? rule : { ...rule, resetRevision };

@@ -45,7 +45,7 @@ export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {
     openedTime: context.time,
     member: context.envelope.origin.member,
     namespace: context.envelope.namespace ?? '',
-    holder: quotaKey(context.envelope.identities),
+    quotaKey: quotaKey(context.envelope.identities),
     identities: context.userIdentities ?? [],
   });
   context.state.addSession(session);

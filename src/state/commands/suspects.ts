@@ -153,7 +153,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const id = asSessionId(context.revision);
   const namespace = toNamespaceName(extractNamespaceRoot(path));
   const { member } = context.envelope.origin;
-  const owner = { member, namespace, holder: quotaKey(identities), identities };
+  const owner = { member, namespace, quotaKey: quotaKey(identities), identities };
   createPlaceholderSession(owner, { id, placeholderKind: 'loss' }, context);
   const claim = { owner: id, ttlMs: 0, incarnation: context.revision };
   context.create(service, { path, data, kind: 'ephemeral', acl, ...claim }, 'loss');

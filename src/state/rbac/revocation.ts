@@ -140,8 +140,8 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
 
 function simulateRuleChange(state: TreeState, root: string, change: RuleChange): RbacPolicy {
   if (change.kind === 'removeRule') {
-    const { what, name } = resolveRuleRemoval(change, root);
-    return state.rbac.withRuleChanged(root, what, name);
+    const { ruleKind, name } = resolveRuleRemoval(change, root);
+    return state.rbac.withRuleChanged(root, ruleKind, name);
   }
   const resolved = resolveRule(change, { root, state });
   // The change would be rejected and have no effect.

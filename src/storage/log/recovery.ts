@@ -40,7 +40,7 @@ const MARKER_FILE = 'log.json';
 
 interface RecoveryOptions {
   readonly owner: LogOwner;
-  readonly founders: Configuration;
+  readonly initialConfiguration: Configuration;
   readonly random: Random;
   readonly allocateBytes: number;
 }
@@ -170,7 +170,7 @@ async function createEmptyLog(
   const position: LogPosition = {
     lastIndex: NO_INDEX,
     lastTerm: NO_TERM,
-    base: { index: NO_INDEX, term: NO_TERM, configuration: options.founders },
+    base: { index: NO_INDEX, term: NO_TERM, configuration: options.initialConfiguration },
     checkpoint: undefined,
   };
   const hardState = quarantine?.hardState ?? NO_HARD_STATE;

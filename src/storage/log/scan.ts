@@ -21,7 +21,7 @@ import {
 } from './segment.js';
 
 export type ScanVerdict =
-  | { readonly type: 'sound' }
+  | { readonly type: 'intact' }
   | { readonly type: 'torn'; readonly cutBytes: number }
   | { readonly type: 'damaged'; readonly reason: string };
 
@@ -204,7 +204,7 @@ class SegmentScanner {
       return damagedVerdict(`frame missing at offset ${this.#offset}`);
     }
     return isZeroFilled(this.#bytes, this.#offset, this.#bytes.length)
-      ? { type: 'sound' }
+      ? { type: 'intact' }
       : this.#tornVerdict();
   }
 

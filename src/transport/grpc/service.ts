@@ -34,15 +34,15 @@ import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
 interface ClusterEpochMessage {
   readonly clusterId: string;
   readonly generation: number;
-  readonly mark: string;
+  readonly nonce: string;
 }
 
 export function toEpochMessage({
-  lineage: clusterId,
+  clusterId,
   generation,
-  mark,
+  nonce,
 }: ClusterEpoch): ClusterEpochMessage {
-  return { clusterId, generation, mark };
+  return { clusterId, generation, nonce };
 }
 
 /**
@@ -52,9 +52,9 @@ export function toEpochMessage({
 export function fromEpochMessage({
   clusterId,
   generation,
-  mark,
+  nonce,
 }: ClusterEpochMessage): ClusterEpoch | undefined {
-  return epochFromParts(clusterId, generation || 1, mark);
+  return epochFromParts(clusterId, generation || 1, nonce);
 }
 
 export interface BootstrapMessage extends ClusterEpochMessage {
@@ -290,7 +290,7 @@ function getGrpcStatus(error: unknown): status | undefined {
 
 interface ForwardOptions {
   readonly peer: { readonly name: string; readonly peerAddress: string };
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly authenticator: PeerAuthenticator;
   readonly timeoutMs: number;
 }
@@ -303,8 +303,8 @@ export async function forwardToPeer(
   forwarded: ForwardedRequest,
   options: ForwardOptions,
 ): Promise<Uint8Array> {
-  const { peer, history, authenticator, timeoutMs } = options;
-  const request = { ...toEpochMessage(history), ...forwarded };
+  const { peer, clusterEpoch, authenticator, timeoutMs } = options;
+  const request = { ...toEpochMessage(clusterEpoch), ...forwarded };
   const { name: expectedName, peerAddress: address } = peer;
   const pendingResponse = callPeerOnce({
     address,
@@ -357,7 +357,7 @@ const EMPTY_BYTES = new Uint8Array(0);
 
 interface FetchOptions {
   readonly dial: DialOptions;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly memberId: MemberId;
   readonly request: CheckpointRequest;
   /** Aborted when the transport closes. */
@@ -401,9 +401,15 @@ export async function* fetchChunks(options: FetchOptions): AsyncGenerator<Checkp
   }
 }
 
-function toFetchMessage({ history, memberId, request }: FetchOptions): FetchMessage {
+function toFetchMessage({ clusterEpoch, memberId, request }: FetchOptions): FetchMessage {
   const { index, term, afterKey } = request;
-  return { ...toEpochMessage(history), memberId, index, term, afterKey: afterKey ?? EMPTY_BYTES };
+  return {
+    ...toEpochMessage(clusterEpoch),
+    memberId,
+    index,
+    term,
+    afterKey: afterKey ?? EMPTY_BYTES,
+  };
 }
 
 function toChunk({ meta, rows, done }: ChunkMessage): CheckpointChunk {

@@ -193,10 +193,10 @@ export class LinkReader {
         return this.#handleHello(payload);
       case 'messages':
         return this.#handleMessages(payload);
-      case 'piece':
-      case 'lastPiece':
-        return this.#handleFragment(payload, kind === 'lastPiece');
-      case 'taken':
+      case 'fragment':
+      case 'lastFragment':
+        return this.#handleFragment(payload, kind === 'lastFragment');
+      case 'ack':
         return void this.#handler.onAck(decodeAck(payload));
       case 'introduction':
       case 'proof':
@@ -232,7 +232,7 @@ interface FrameSink {
   write(frames: Buffer, onWritten?: () => void): void;
 }
 
-type ControlFrameKind = 'ping' | 'pong' | 'taken';
+type ControlFrameKind = 'ping' | 'pong' | 'ack';
 
 /**
  * Flow control window for votes, heartbeats and responses, which may exceed the bulk window by
@@ -286,7 +286,7 @@ export class LinkWriter {
   /** Records that this side has read `bytes` bytes in total, and acknowledges them when due. */
   onBytesRead(bytes: number): void {
     this.#readBytes = bytes;
-    if (bytes - this.#reportedReadBytes >= PEER_WINDOW_UPDATE_BYTES) this.sendControlFrame('taken');
+    if (bytes - this.#reportedReadBytes >= PEER_WINDOW_UPDATE_BYTES) this.sendControlFrame('ack');
   }
 
   /** Sends the hello frame, bypassing the send queue. */
@@ -302,8 +302,8 @@ export class LinkWriter {
     const isInFlight = this.#pendingControlFrames.has(kind);
     this.#pendingControlFrames.set(kind, isInFlight);
     if (isInFlight || !this.#isOpen) return;
-    if (kind === 'taken') this.#reportedReadBytes = this.#readBytes;
-    this.#write(kind === 'taken' ? encodeAck(this.#readBytes) : encodeFrame(kind), () => {
+    if (kind === 'ack') this.#reportedReadBytes = this.#readBytes;
+    this.#write(kind === 'ack' ? encodeAck(this.#readBytes) : encodeFrame(kind), () => {
       const shouldResend = this.#pendingControlFrames.get(kind);
       this.#pendingControlFrames.delete(kind);
       if (shouldResend) this.sendControlFrame(kind);
@@ -382,7 +382,7 @@ export class SendQueue {
     const fragment = first.subarray(this.#fragmentOffset, end);
     this.#fragmentOffset = end === first.length ? 0 : end;
     if (end === first.length) this.#bulk.takeUpTo(0);
-    return encodeFrame(end === first.length ? 'lastPiece' : 'piece', [fragment]);
+    return encodeFrame(end === first.length ? 'lastFragment' : 'fragment', [fragment]);
   }
 }
 

@@ -11,12 +11,12 @@ import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../
 const FRAME_KINDS = [
   'hello',
   'messages',
-  'piece',
-  'lastPiece',
+  'fragment',
+  'lastFragment',
   'ping',
   'pong',
   /** Flow control acknowledgment: the number of bytes that the sender has read. See `encodeAck`. */
-  'taken',
+  'ack',
   /** The sender is closing the link. See `encodeEnd`. */
   'end',
   /**
@@ -163,7 +163,7 @@ const COUNT_BYTES = 6;
 export function encodeAck(bytes: number): Buffer {
   const count = Buffer.allocUnsafe(COUNT_BYTES);
   count.writeUIntLE(bytes, 0, COUNT_BYTES);
-  return encodeFrame('taken', [count]);
+  return encodeFrame('ack', [count]);
 }
 
 /** Decodes the acknowledged byte count. Returns 0 if the payload is malformed. */

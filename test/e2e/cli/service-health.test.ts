@@ -74,8 +74,8 @@ test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, th
         await get('ui/views/services?problems=true')
       ).json()) as ServicesView;
       expect(rows.map((row) => formatRow(row.name, row))).toEqual(UNHEALTHY);
-      const { problems } = (await (await get('ui/views/now')).json()) as OverviewView;
-      expect(problems.map(({ word }) => word)).toEqual(['NONE UP', 'FAILING', 'TOO FEW']);
+      const { issues } = (await (await get('ui/views/overview')).json()) as OverviewView;
+      expect(issues.map(({ label }) => label)).toEqual(['NONE UP', 'FAILING', 'TOO FEW']);
     }, WAIT_TIMEOUT_MS);
 
   const { unhealthy } = JSON.parse((await processes.run('status', '-o', 'json')).out);

@@ -42,7 +42,7 @@ test(
       const response = await fetch(`${origin}/ui/views/${name}`, { headers });
       return (await response.json()) as View;
     };
-    const fetchAlerts = async () => (await fetchView<OverviewView>('now')).problems;
+    const fetchAlerts = async () => (await fetchView<OverviewView>('overview')).issues;
 
     const server = createServer((_, response) => response.end());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -50,7 +50,7 @@ test(
     const register = (id: string) => processes.start('register', 'web', '--port', port, '--id', id);
     const [, b] = [register('a'), register('b')];
     await vi.waitFor(async () => {
-      expect((await fetchView<OverviewView>('now')).counts.up).toBe(2);
+      expect((await fetchView<OverviewView>('overview')).counts.up).toBe(2);
     }, WAIT_TIMEOUT_MS);
     expect(await fetchAlerts()).toEqual([]);
 
@@ -59,46 +59,46 @@ test(
     await vi.waitFor(async () => {
       expect(await fetchAlerts()).toMatchObject([
         {
-          word: 'LOST',
+          label: 'LOST',
           text: mentioning('web', '1 UP', '1 LOST'),
-          cause: 'services/web?tab=left',
+          cause: 'services/web?tab=departures',
         },
       ]);
     }, WAIT_TIMEOUT_MS);
     const [lostAlert] = await fetchAlerts();
     expect(lostAlert!.since).toBeGreaterThanOrEqual(killedAt);
-    const { gone: departures } = await fetchView<ServiceView>('service?name=web');
+    const { departures } = await fetchView<ServiceView>('service?name=web');
     expect(departures).toMatchObject([{ id: 'b', reason: 'disconnected' }]);
     await processes.run('services', 'set', 'web', '--expect', '3');
     await vi.waitFor(async () => {
       expect(await fetchAlerts()).toMatchObject([
-        { word: 'TOO FEW', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
+        { label: 'TOO FEW', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
       ]);
     }, WAIT_TIMEOUT_MS);
 
-    const { member } = (await fetchView<OverviewView>('now')).frame;
+    const { member } = (await fetchView<OverviewView>('overview')).frame;
     cluster.signal(member, 'SIGSTOP');
     await vi.waitFor(async () => {
-      const overview = await fetchView<OverviewView>('now');
+      const overview = await fetchView<OverviewView>('overview');
       expect(overview.frame.member).not.toBe(member);
-      expect(overview.problems).toMatchObject([
-        { word: 'TOO FEW' },
-        { word: 'RISK', text: mentioning(member) },
+      expect(overview.issues).toMatchObject([
+        { label: 'TOO FEW' },
+        { label: 'RISK', text: mentioning(member) },
       ]);
     }, WAIT_TIMEOUT_MS);
     const { members } = await fetchView<ClusterView>('cluster');
-    expect(members.filter(({ isWell }) => !isWell).map(({ name }) => name)).toEqual([member]);
+    expect(members.filter(({ isHealthy }) => !isHealthy).map(({ name }) => name)).toEqual([member]);
 
-    const secondMember = (await fetchView<OverviewView>('now')).frame.member;
+    const secondMember = (await fetchView<OverviewView>('overview')).frame.member;
     await cluster.kill(secondMember);
     await vi.waitFor(async () => {
-      const overview = await fetchView<OverviewView>('now');
-      expect(overview.problems[0]).toMatchObject({ word: 'NO LEADER', level: 'broken' });
+      const overview = await fetchView<OverviewView>('overview');
+      expect(overview.issues[0]).toMatchObject({ label: 'NO LEADER', level: 'broken' });
       expect(overview.counts.up).toBe(1);
     }, WAIT_TIMEOUT_MS);
     cluster.signal(member, 'SIGCONT');
     await vi.waitFor(async () => {
-      expect((await fetchAlerts()).map(({ word }) => word)).toEqual(['TOO FEW', 'RISK']);
+      expect((await fetchAlerts()).map(({ label }) => label)).toEqual(['TOO FEW', 'RISK']);
     }, WAIT_TIMEOUT_MS);
     server.close();
     server.closeAllConnections();

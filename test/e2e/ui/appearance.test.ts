@@ -47,10 +47,10 @@ const ROUTES = [
   'overview',
   'services',
   'services/web?open=host2-8080',
-  'services/web?tab=left',
+  'services/web?tab=departures',
   'services/web?tab=callers',
   'services/web?tab=settings',
-  'values/config/limits',
+  'tree/config/limits',
   'events',
   'cluster',
   'find?text=web',
@@ -104,8 +104,8 @@ test('timestamps from before a daylight saving change are displayed with the off
   // Fifty days before this date, Berlin was still on summer time.
   sampleOptions = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
   const options = { timezoneId: timeZone };
-  const { page } = await openTab(browser!, `${address}#values/config/limits`, options);
-  const times = page.locator('.past time');
+  const { page } = await openTab(browser!, `${address}#tree/config/limits`, options);
+  const times = page.locator('.history time');
   await times.last().waitFor();
   expect(await times.last().innerText()).toBe('21 Sept 14:00');
   expect(await times.nth(1).innerText()).toBe('29 Oct 13:00');
@@ -128,7 +128,7 @@ test("the tab's title and icon show an alert without waiting for the next frame"
   const page = await openWithoutFrames('overview');
   expect(await page.title()).toMatch(/^\(2\) \S/);
   const icon = page.locator('link[rel=icon]');
-  expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
+  expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alert'));
 });
 
 test('the / search shortcut works as soon as the UI is rendered', async () => {

@@ -25,12 +25,12 @@ test('the UI of an empty cluster suggests a first command and shows the register
   await registerProcess.ended;
   // No instance is left, so the service must not look healthy in the overview, in the service list
   // or in its detail view.
-  const alertRow = page.locator('.problem', { hasText: 'hello' });
+  const alertRow = page.locator('.issue', { hasText: 'hello' });
   await alertRow.waitFor();
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
   await page.locator('tr.broken', { hasText: 'hello' }).getByRole('link').click();
   await page.locator('.head.service.broken').waitFor();
-  expect(await page.locator('.sign-well').count()).toBe(0);
+  expect(await page.locator('.icon-healthy').count()).toBe(0);
   const removeCommand = page.locator('.command code', { hasText: '/services/hello' });
   const { code } = await uiFixture().processes.run(
     ...(await removeCommand.innerText()).split(' ').slice(1),
@@ -52,13 +52,13 @@ test('the UI overview leads with a service that lost an instance, and shows when
     .or(page.getByText('The only service is healthy'))
     .waitFor();
   killed.kill('SIGKILL');
-  const alertRow = page.locator('.problem', { hasText: /web\D+2\D+3/ });
+  const alertRow = page.locator('.issue', { hasText: /web\D+2\D+3/ });
   await alertRow.waitFor();
   expect(await page.title()).toMatch(/^\(1\)/);
-  expect(await page.locator('.verdict.well').count()).toBe(0);
+  expect(await page.locator('.summary.healthy').count()).toBe(0);
   expect(await alertRow.innerText()).toMatch(/\d\d:\d\d:\d\d/);
   await alertRow.click();
-  await page.locator('.left li', { hasText: 'disconnected' }).waitFor();
+  await page.locator('.departures li', { hasText: 'disconnected' }).waitFor();
   await page.getByRole('link', { name: /^Instances/ }).click();
   expect(await page.locator('tr.gone').innerText()).toContain('lost-81');
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
@@ -134,8 +134,8 @@ test(
     ]);
     // The hint for the unreachable members suggests only steps that work without a leader, and the
     // most severe alert keeps its color.
-    const alertRow = page.locator('.problem', { hasText: /r1\D+1\D+3/ });
-    const filter = `getComputedStyle(document.querySelector('.problems')).filter`;
+    const alertRow = page.locator('.issue', { hasText: /r1\D+1\D+3/ });
+    const filter = `getComputedStyle(document.querySelector('.issues')).filter`;
     expect(await page.evaluate(filter)).toBe('none');
     await alertRow.click();
     const help = page.locator('.help');

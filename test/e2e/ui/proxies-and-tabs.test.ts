@@ -75,7 +75,7 @@ test.each([
     await page.goto(`${address}ui/#services/web`);
     await page.getByRole('button', { name: id, exact: true }).waitFor();
     expect(await page.getByRole('button', { name: /^Drain/ }).count()).toBe(0);
-    await page.goto(`${address}ui/#values`);
+    await page.goto(`${address}ui/#tree`);
     await page.getByText('Permission denied.').waitFor();
     expect(await page.locator('body').innerText()).not.toContain('`');
     await page.goto(`${address}ui/#cluster`);
@@ -152,7 +152,7 @@ test('the time zone setting changes displayed times, and copying works outside a
     await field.fill('');
   }
   await client.create('/copied', 'port = 80  \n\n{');
-  await page.goto(`${uiFixture().address()}#values/copied`);
+  await page.goto(`${uiFixture().address()}#tree/copied`);
   await page.getByRole('button', { name: 'Copy the value' }).click();
   await page.evaluate(`document.body.append(document.createElement('textarea'))`);
   await page.locator('body > textarea').focus();

@@ -36,7 +36,7 @@ test('a value can be created, edited with a diff and a reason, compared and rest
   await page.getByText('Valid JSON').waitFor({ state: 'detached' });
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200}');
   await save(page, 'Black Friday');
-  await page.locator('.past', { hasText: 'Black Friday' }).waitFor();
+  await page.locator('.history', { hasText: 'Black Friday' }).waitFor();
   await page.getByRole('link', { name: /^Compare/ }).click();
   await page.locator('.side.old', { hasText: '"rps": 100' }).waitFor();
   await page.locator('.side.new', { hasText: '"rps": 200' }).waitFor();
@@ -53,7 +53,7 @@ test('a value can be created, edited with a diff and a reason, compared and rest
 test("the editor warns about a concurrent change and keeps the user's unsaved text", async () => {
   const { client, open } = uiFixture();
   await client.create('/shared', 'one');
-  const { page } = await open('values/shared');
+  const { page } = await open('tree/shared');
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByRole('textbox', { name: /^New value of / }).fill('mine');
   await client.set('/shared', 'theirs');
@@ -74,8 +74,8 @@ test("the editor warns about a concurrent change and keeps the user's unsaved te
 test('the editor preserves line endings and trailing spaces, and does not edit binary values', async () => {
   const { client, open } = uiFixture();
   await client.create('/windows', 'a = 1  \r\nb = 2');
-  const { page } = await open('values/windows');
-  expect(await page.locator('.blanks').count()).toBe(1);
+  const { page } = await open('tree/windows');
+  expect(await page.locator('.trailing-space').count()).toBe(1);
   await page.getByRole('button', { name: 'Edit' }).click();
   expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
   await page.getByRole('textbox', { name: /^New value of / }).fill('a = 1  \nb = 3');
@@ -83,7 +83,7 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   expect(String((await client.get('/windows'))?.data)).toBe('a = 1  \r\nb = 3');
   const line = `${'x'.repeat(1_022)} \n`;
   await client.create('/long', line.repeat(1_024).slice(0, -1));
-  await page.goto(`${uiFixture().address()}#values/long`);
+  await page.goto(`${uiFixture().address()}#tree/long`);
   await page.getByRole('button', { name: 'Edit' }).click();
   // The value is unchanged, so there is nothing to save.
   expect(await page.getByRole('textbox', { name: /^New value of / }).inputValue()).toHaveLength(
@@ -92,7 +92,7 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'Close' }).last().click();
   await client.create('/bytes', Uint8Array.of(0xff, 0, 1));
-  await page.goto(`${uiFixture().address()}#values/bytes`);
+  await page.goto(`${uiFixture().address()}#tree/bytes`);
   await page.getByText('ff 00 01').waitFor();
   expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0);
 });
@@ -100,7 +100,7 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
 test('deleting a subtree in the UI requires typing its name and spares a sibling with the same prefix', async () => {
   const { client, open } = uiFixture();
   for (const path of ['/t', '/t/test', '/t/test/a', '/t/test2']) await client.create(path, 'x');
-  const { page } = await open('values/t/test');
+  const { page } = await open('tree/t/test');
   await page.getByRole('button', { name: 'Delete' }).click();
   const dialog = page.getByRole('dialog');
   await dialog.getByLabel(/^Type/).fill('test');
@@ -132,13 +132,13 @@ test('a UI export matches the CLI export and imports back byte for byte', async 
   await client.create('/moved/deep/limits', '{"rps": 100}  \r\n', { parents: true });
   await client.create('/moved/bytes', bytes);
   await client.create('/moved2', 'stays');
-  const { page } = await open('values/moved');
+  const { page } = await open('tree/moved');
   const { name, text } = await downloadVia(page, 'Export');
   expect(name).toBe('moved.jsonl');
   const cliExport = await processes.run('tree', 'export', '/moved');
   expect(text.trim()).toBe(cliExport.out.trim());
   await client.delete('/moved', { recursive: true });
-  await page.goto(`${uiFixture().address()}#values`);
+  await page.goto(`${uiFixture().address()}#tree`);
   await chooseFile(page, name, text);
   const dialog = page.getByRole('dialog');
   await dialog.getByText('4 new, 0 differ, 0 are the same.').waitFor();
@@ -169,7 +169,7 @@ test('a UI import shows differing values, overwrites them only on request, and c
     { path: '/staged/secret', data: 'z', acl: ['world:anyone:r'] },
   ];
   const text = lines.map((line) => JSON.stringify(line)).join('\n');
-  const { page, browserErrors } = await open('values');
+  const { page, browserErrors } = await open('tree');
   const dialog = page.getByRole('dialog');
   const readValue = async (path: string) => String((await client.get(path))?.data);
   await chooseFile(page, 'prod.jsonl', `${text}\n{"path": 7}`);
@@ -202,7 +202,7 @@ test('a UI import shows differing values, overwrites them only on request, and c
 test('an import into a subtree too large for the UI to compare suggests the CLI import command', async () => {
   const { client, open } = uiFixture();
   await client.create('/huge', '');
-  const { page } = await open('values');
+  const { page } = await open('tree');
   const node = { path: '/huge', data: 'A'.repeat(UI_FILE_BYTES_MAX / 8), stat: {} };
   await page.route(/\/nodes\/huge\?/, (route) =>
     route.fulfill({ json: { nodes: [node], nextAfter: '/huge' } }),

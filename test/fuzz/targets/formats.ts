@@ -93,7 +93,7 @@ const peer: Target = {
 };
 
 const HELLO = {
-  history: initialEpoch(asClusterId('c'.repeat(32))),
+  clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
   memberId: asMemberId('1'.repeat(16)),
   name: 'r1',
   protocolVersion: 1,
@@ -165,7 +165,7 @@ const meta: Target = {
 
 const HEAD = {
   cluster: 'shop',
-  history: HELLO.history,
+  clusterEpoch: HELLO.clusterEpoch,
   member: 'r1',
   takenMs: 1_790_000_000_000,
   meta: createMeta(7),

@@ -37,7 +37,7 @@ beforeEach(async () => {
 
 const recover = (overrides: object = {}) =>
   recoverCluster({
-    folders: [join(dir, 'r1')],
+    dataDirs: [join(dir, 'r1')],
     out: join(dir, 'new'),
     isDryRun: false,
     actor: 'ada',
@@ -60,7 +60,7 @@ async function startLiveMember(
     authenticator,
   });
   onTestFinished(() => transport.close());
-  const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+  const existingCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 };
   await transport.bootstrap({ initialMembers: [], existingCluster });
 }
 
@@ -107,8 +107,8 @@ test('recovery needs valid peer credentials to tell a surviving minority member 
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
   );
   const peerAuth = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
-  const { answering } = await recover({ trust: peerAuth, isDryRun: true });
-  expect(answering.map(({ name }) => name)).toEqual(['r2']);
+  const { responding } = await recover({ trust: peerAuth, isDryRun: true });
+  expect(responding.map(({ name }) => name)).toEqual(['r2']);
   // The running member may have more data than the given data directories.
   await expect(recover({ trust: peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,

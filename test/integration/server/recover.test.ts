@@ -78,7 +78,7 @@ afterAll(async () => {
 
 const recover = (dataDirs: readonly string[], out: string, overrides: object = {}) =>
   recoverCluster({
-    folders: dataDirs,
+    dataDirs,
     out: join(dir, out),
     isDryRun: false,
     actor: 'ada',
@@ -109,9 +109,9 @@ test('recovery creates a one-member cluster from the most advanced log, and retu
 
   const dryRunResult = await recover(dataDirs, 'r1', { isDryRun: true });
   expect(dryRunResult).toMatchObject({
-    taken: { name: 'r1' },
-    answering: [],
-    history: { generation: 2 },
+    selected: { name: 'r1' },
+    responding: [],
+    clusterEpoch: { generation: 2 },
   });
   expect(existsSync(join(dir, 'r1'))).toBe(false);
   const earlyClockOptions = { clock: { wallMs: () => 0 } };
@@ -196,25 +196,25 @@ test('recovery rebuilds a damaged state from the log, and falls back to the chec
   // Covers running the recovery as root for a member that runs as another user.
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(lostState, 1234, 1234);
-  expect((await recover([lostState], 'from-log')).taken.last.index).toBe(30);
+  expect((await recover([lostState], 'from-log')).selected.last.index).toBe(30);
   const recoveredDir = join(dir, 'from-log');
   const owners = ['.', 'identity.json'].map((name) => statSync(join(recoveredDir, name)).uid);
   expect(owners).toEqual(isRoot ? [1234, 1234] : [process.getuid?.(), process.getuid?.()]);
   expect(await countNodes('from-log')).toBe(30);
-  const { taken } = await recover([lostLog], 'from-state');
-  expect(taken.last.index).toBe(20);
-  expect(redact(taken.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
+  const { selected } = await recover([lostLog], 'from-state');
+  expect(selected.last.index).toBe(20);
+  expect(redact(selected.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
     `"log segment 1: no frame at <offset>"`,
   );
   expect(await countNodes('from-state')).toBe(20);
-  expect((await recover([lostLog, lostState], 'from-both')).taken.folder).toBe(lostState);
+  expect((await recover([lostLog, lostState], 'from-both')).selected.directory).toBe(lostState);
 });
 
 test('recovery prefers the latest cluster epoch and never mixes two epochs of the same generation', async () => {
-  const createHolding = (generation: number, mark: string, index: number) =>
+  const createHolding = (generation: number, nonce: string, index: number) =>
     ({
-      folder: `${generation}${mark}`,
-      history: { lineage: 'c', generation, mark },
+      directory: `${generation}${nonce}`,
+      clusterEpoch: { clusterId: 'c', generation, nonce },
       last: { term: 1, index },
     }) as unknown as DataDirSummary;
   const [previousEpoch, current, conflicting, empty] = [

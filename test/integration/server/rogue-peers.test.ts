@@ -98,8 +98,8 @@ interface Rogue {
  */
 async function sendAsRogue(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
   const link = new RawLink(address);
-  const history = { ...members[0]!.service.status().history, ...rogue.history };
-  link.send(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
+  const clusterEpoch = { ...members[0]!.service.status().clusterEpoch, ...rogue.history };
+  link.send(helloFrame({ clusterEpoch, memberId: asMemberId(rogue.id), name: 'rogue' }));
   link.send(...messageFrames(rogue.messages));
   const closeReason = await Promise.race([link.ended, pause(150)]);
   link.close();
@@ -211,7 +211,7 @@ it('a peer that impersonates another member, uses the receiver’s ID or has a w
         messages: buildBogusMessages(id, id, term + 5),
       });
       expect(selfImpersonationResult).toMatchObject({ isRefused: true });
-      for (const history of [{ lineage: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
+      for (const history of [{ clusterId: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
         const wrongEpochPeer = { id: otherId, history, messages: impersonatedMessages };
         expect(await sendAsRogue(addresses[i]!, wrongEpochPeer)).toMatchObject({ isRefused: true });
       }

@@ -48,13 +48,13 @@ test('a member of a newer cluster epoch stops the members of the older one, even
   await third.close();
 
   const storage = await openStorage(config(2).dataDir);
-  const clusterEpoch = { ...storage.identity!.history!, generation: 2, mark: 'ab' };
-  await storage.writeIdentity({ ...storage.identity!, history: clusterEpoch });
+  const clusterEpoch = { ...storage.identity!.clusterEpoch!, generation: 2, nonce: 'ab' };
+  await storage.writeIdentity({ ...storage.identity!, clusterEpoch });
   await storage.close();
   const recovered = await start(config(2));
   for (const member of [first, second])
     expect(await member.failed).toMatchObject({ code: 'REMOVED' });
-  expect(recovered.service.status()).toMatchObject({ history: clusterEpoch, isQuarantined: false });
+  expect(recovered.service.status()).toMatchObject({ clusterEpoch, isQuarantined: false });
 
   // A superseded member's data may be the only remaining copy of some writes, so it must be left
   // intact.
@@ -79,8 +79,8 @@ test('a member waiting to join while the majority is lost joins the recovered cl
   const { dataDir } = config(0);
   const out = join(dir, 'recovered');
   const clock = { wallMs: () => Date.now() };
-  await recoverCluster({ folders: [dataDir], out, isDryRun: false, actor: 'ada', clock });
+  await recoverCluster({ dataDirs: [dataDir], out, isDryRun: false, actor: 'ada', clock });
   const recovered = await start({ ...config(0), dataDir: out });
-  const { history: clusterEpoch } = recovered.service.status();
-  expect((await joining).service.status()).toMatchObject({ history: clusterEpoch, leader: 'r1' });
+  const { clusterEpoch } = recovered.service.status();
+  expect((await joining).service.status()).toMatchObject({ clusterEpoch, leader: 'r1' });
 });

@@ -74,7 +74,7 @@ for (const [name, damage, tuning] of [
     });
     await cluster.untilEqual();
     expect(getRole(sim)).toBe('follower');
-    expect(await cluster.readAt(sim)).toMatchObject({ type: 'answer' });
+    expect(await cluster.readAt(sim)).toMatchObject({ type: 'queryResult' });
     const files = await listFiles(cluster, sim);
     expect(files).not.toContain('quarantine.json');
     expect(files.some((file) => file.startsWith('damaged-'))).toBe(true);

@@ -142,7 +142,7 @@ test('a voter that was down when a member joined votes for that member and follo
   // An election needs three of the four votes, and only r4 can win: no other member is both up to
   // date and healthy.
   r1.stop('kill');
-  r2.member!.core.parts.leadership.setDiskHealth('sick');
+  r2.member!.core.parts.leadership.setDiskHealth('stalled');
   offline.start();
   await cluster.until('r4 leads', () => cluster.leader === r4);
   await cluster.until(

@@ -56,10 +56,10 @@ describe('cluster bootstrap', () => {
         transport.bootstrap({ initialMembers: i === 1 ? reversed : initialMembers }),
       ),
     );
-    const ids = new Set(bootstrapResults.map(({ history }) => history.lineage));
+    const ids = new Set(bootstrapResults.map(({ clusterEpoch }) => clusterEpoch.clusterId));
     expect(ids.size).toBe(1);
     expect([...ids][0]).toMatch(/^[0-9a-f]{32}$/);
-    for (const { founders } of bootstrapResults) {
+    for (const { initialMembers: founders } of bootstrapResults) {
       expect(founders).toHaveLength(3);
       expect(founders).toContainEqual({
         id: memberId('b'),
@@ -72,7 +72,7 @@ describe('cluster bootstrap', () => {
   it('a single initial member bootstraps a cluster without contacting any peer', async () => {
     const [[single], initialMembers] = await openAll('a');
     const bootstrapResult = await single!.bootstrap({ initialMembers });
-    expect(bootstrapResult.founders.map(({ name }) => name)).toEqual(['a']);
+    expect(bootstrapResult.initialMembers.map(({ name }) => name)).toEqual(['a']);
   });
 
   it('bootstrap does not complete until the last initial member is up', async () => {
@@ -91,7 +91,7 @@ describe('cluster bootstrap', () => {
     expect(completedCount).toBe(0);
     const lastResult = await lateMember.bootstrap({ initialMembers: allMembers });
     for (const result of await Promise.all(pendingBootstraps))
-      expect(result.history).toEqual(lastResult.history);
+      expect(result.clusterEpoch).toEqual(lastResult.clusterEpoch);
   });
 
   it('bootstrap completes on a network where every response takes longer than the initial request timeout', async () => {
@@ -105,7 +105,9 @@ describe('cluster bootstrap', () => {
     const initialMembers = await Promise.all(members.map(withDelayProxy));
     const bootstrap = (transport: SocketTransport) => transport.bootstrap({ initialMembers });
     const bootstrapResults = await Promise.all(transports.map(bootstrap));
-    expect(new Set(bootstrapResults.map(({ history }) => history.lineage)).size).toBe(1);
+    expect(new Set(bootstrapResults.map(({ clusterEpoch }) => clusterEpoch.clusterId)).size).toBe(
+      1,
+    );
   });
 
   it('an initial member that lost only the cluster ID adopts it from the other members', async () => {
@@ -143,14 +145,14 @@ describe('cluster bootstrap', () => {
 
   it('initial members that all lost their disks join the surviving member instead of bootstrapping a new cluster', async () => {
     const [[survivor], members] = await openAll('c');
-    const { history } = await survivor!.bootstrap({ initialMembers: members });
+    const { clusterEpoch } = await survivor!.bootstrap({ initialMembers: members });
     const [emptied, initialMembers] = await openAll('ab');
     const joinVia = [...initialMembers, ...members].map(({ peerAddress }) => peerAddress);
     const pendingBootstraps = emptied.map((transport) =>
       transport.bootstrap({ initialMembers, joinVia }),
     );
     for (const bootstrapResult of await Promise.all(pendingBootstraps))
-      expect(bootstrapResult.history).toEqual(history);
+      expect(bootstrapResult.clusterEpoch).toEqual(clusterEpoch);
   });
 
   it('bootstrap waits while a member listed in --join is down, because it may belong to an existing cluster', async () => {
@@ -163,7 +165,7 @@ describe('cluster bootstrap', () => {
     const earlyResult = await Promise.race([pendingBootstrap, delay(300, 'waits')]);
     const restarted = await open('c', memberId('c'), peerAddress);
     await restarted.bootstrap({ initialMembers: members, existingCluster });
-    expect((await pendingBootstrap).history).toEqual(existingCluster.history);
+    expect((await pendingBootstrap).clusterEpoch).toEqual(existingCluster.clusterEpoch);
     expect(earlyResult).toBe('waits');
   });
 
@@ -196,8 +198,8 @@ describe('cluster bootstrap', () => {
   it('a member with a stored cluster identity skips bootstrap and shares that identity with the others', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const existingCluster = {
-      history: { lineage: computeClusterId([]), generation: 3, mark: 'ab' },
-      founders: [
+      clusterEpoch: { clusterId: computeClusterId([]), generation: 3, nonce: 'ab' },
+      initialMembers: [
         { id: memberId('a'), ...initialMembers[0]! },
         { id: memberId('b'), ...initialMembers[1]! },
       ],
@@ -272,7 +274,7 @@ describe('cluster bootstrap', () => {
     const [[old], [first]] = await openAll('a');
     await old!.bootstrap({ initialMembers: [first!] });
     const [[restored], [second]] = await openAll('b');
-    const { history } = await restored!.bootstrap({ initialMembers: [second!] });
+    const { clusterEpoch } = await restored!.bootstrap({ initialMembers: [second!] });
     const bothMembers = [first!, second!];
     for (const initialMembers of [[], [...bothMembers, { name: 'c', peerAddress: 'unused:1' }]]) {
       const joiner = await open('c');
@@ -285,23 +287,23 @@ describe('cluster bootstrap', () => {
         continue;
       }
       await old!.close();
-      expect((await joining).history).toEqual(history);
+      expect((await joining).clusterEpoch).toEqual(clusterEpoch);
     }
   });
 
   it('a joining member chooses the recovered cluster epoch over the older one', async () => {
     const [members, initialMembers] = await openAll('ab');
-    const lineage = computeClusterId([]);
-    const epochs = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
+    const clusterId = computeClusterId([]);
+    const epochs = [1, 2].map((generation) => ({ clusterId, generation, nonce: '' }));
     for (const [i, history] of epochs.entries())
       await members[i]!.bootstrap({
         initialMembers,
-        existingCluster: { history, founders: [], version: 1 },
+        existingCluster: { clusterEpoch: history, initialMembers: [], version: 1 },
       });
     const joiner = await open('n');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
-    const { history } = await joiner.bootstrap({ initialMembers: [], joinVia });
-    expect(history).toEqual(epochs[1]);
+    const { clusterEpoch } = await joiner.bootstrap({ initialMembers: [], joinVia });
+    expect(clusterEpoch).toEqual(epochs[1]);
   });
 
   it('bootstrap fails with ABORTED when it is cancelled or the transport closes', async () => {

@@ -28,7 +28,7 @@ async function createSocketFixture(
   const openTransports: Transport[] = [];
   const addresses = new Map<string, string>();
   return {
-    open: async (name, history) => {
+    open: async (name, clusterEpoch) => {
       const transport: SocketTransport = await createSocketTransport({
         listen: addresses.get(name) ?? '127.0.0.1:0',
         self: { id: memberId(name), name },
@@ -39,7 +39,7 @@ async function createSocketFixture(
       addresses.set(name, transport.address);
       await transport.bootstrap({
         initialMembers: [],
-        existingCluster: { history, founders: [], version: 10 },
+        existingCluster: { clusterEpoch, initialMembers: [], version: 10 },
       });
       return transport;
     },
@@ -59,7 +59,8 @@ async function createMemoryFixture(): Promise<TransportsUnderTest> {
     policy: RELIABLE_POLICY,
   });
   return {
-    open: async (name, history) => network.join({ self: { id: memberId(name), name }, history }),
+    open: async (name, clusterEpoch) =>
+      network.join({ self: { id: memberId(name), name }, clusterEpoch }),
     kill: (transport) => transport.close(),
     dispose: async () => {},
   };

@@ -25,7 +25,7 @@ beforeEach(async () => {
   transport = await createSocketTransport(options);
   await transport.bootstrap({
     initialMembers: [],
-    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
+    existingCluster: { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 },
   });
   recorder = new Recorder();
   transport.start(recorder);
@@ -40,7 +40,7 @@ afterEach(async () => {
 function connectAsMemberB(isResponsive: boolean): RawLink {
   const link = new RawLink(transport.address, isResponsive);
   links.push(link);
-  link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b') }));
+  link.send(helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: memberId('b') }));
   return link;
 }
 
@@ -76,7 +76,7 @@ it('the process at a member’s configured address takes over from a responsive 
   const impostor = connectAsMemberB(true);
   await until(() => expect(hasReceivedHello(impostor)).toBe(true));
   transport.setPeers([{ ...self, peerAddress: member.address }]);
-  const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+  const existingCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 };
   await member.bootstrap({ initialMembers: [], existingCluster });
   member.setPeers([{ id: memberId('a'), name: 'a', peerAddress: transport.address }]);
   member.start(new Recorder());

@@ -50,7 +50,9 @@ describe('a peer whose certificate is valid only for its own name', () => {
       const [host, port] = a.peerAddress.split(':');
       const { socket } = await (await createImpostor('c')).dial(connect(Number(port), host));
       const link = new RawLink(socket);
-      link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'b' }));
+      link.send(
+        helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'b' }),
+      );
       socket.resume();
       if (!isKnown) {
         await until(() => expect(a.recorder.connects).toEqual([memberId('c')]));
@@ -80,7 +82,11 @@ describe('a peer whose certificate is valid only for its own name', () => {
       await handshake.receive();
       handshake.send('proof', new Uint8Array());
       const socket = handshake.detach();
-      const helloFields = { history: initialEpoch(CLUSTER), memberId: memberId('a'), name: 'b' };
+      const helloFields = {
+        clusterEpoch: initialEpoch(CLUSTER),
+        memberId: memberId('a'),
+        name: 'b',
+      };
       new RawLink(socket).send(helloFrame(helloFields));
       socket.resume();
     };
@@ -149,7 +155,7 @@ it('a relay at a dead member’s address cannot forward a credential meant for t
 
 it('a recovery drill under another cluster name does not supersede the live cluster’s epoch', () => {
   const createHello = (generation: number, cluster?: string) => ({
-    history: { ...initialEpoch(CLUSTER), generation },
+    clusterEpoch: { ...initialEpoch(CLUSTER), generation },
     memberId: memberId('a'),
     name: 'a',
     protocolVersion: 1,

@@ -33,7 +33,7 @@ beforeEach(async () => {
   });
   await transport.bootstrap({
     initialMembers: [],
-    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
+    existingCluster: { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 },
   });
   recorder = new Recorder();
 });
@@ -41,7 +41,7 @@ beforeEach(async () => {
 afterEach(() => transport.close());
 
 const createHello = (overrides: Partial<PeerHello>): Buffer =>
-  helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b'), ...overrides });
+  helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: memberId('b'), ...overrides });
 
 const createMessageFrame = (): Buffer => messageFrames([forward(1)])[0]!;
 
@@ -56,9 +56,9 @@ function sendFrames(frames: readonly Uint8Array[]): Promise<CloseReason> {
 
 describe('the peer port', () => {
   it.each([
-    ['of another cluster', { history: initialEpoch(asClusterId('d'.repeat(32))) }],
+    ['of another cluster', { clusterEpoch: initialEpoch(asClusterId('d'.repeat(32))) }],
     ['of a cluster with another name', { cluster: 'staging' }],
-    ['without a cluster epoch', { history: undefined }],
+    ['without a cluster epoch', { clusterEpoch: undefined }],
     ['with another protocol version', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
     ['with the ID of the listening member', { memberId: memberId('a') }],
   ])('the peer port rejects a member %s', async (_description, overrides) => {
@@ -121,7 +121,7 @@ describe('the peer port', () => {
     const request = {
       clusterId: 'other',
       generation: 1,
-      mark: '',
+      nonce: '',
       memberId: 'x',
       index: 1,
       term: 1,
@@ -148,7 +148,7 @@ describe('the peer port', () => {
     const sender = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
     const oversizedRequest = {
       ...sender,
-      mark: '',
+      nonce: '',
       clusterName: 'rollcall',
       version: 10,
       initialMembers: Array(100).fill(initialMember),

@@ -39,7 +39,7 @@ const anonymousMember = {
   protocolVersion: 1,
   version: 10,
 };
-const request = { ...anonymousMember, generation: 1, mark: '', clusterName: '' };
+const request = { ...anonymousMember, generation: 1, nonce: '', clusterName: '' };
 
 const CERTIFICATE_DATE = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
 
@@ -399,7 +399,9 @@ it.each([
   const [host, port] = a.peerAddress.split(':');
   const { socket } = await authenticator.dial(connect(Number(port), host));
   const link = new RawLink(socket);
-  link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'c' }));
+  link.send(
+    helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'c' }),
+  );
   socket.resume();
   const { reason } = await link.ended;
   expect(reason).toEqual(mentioning(memberId('b'), memberId('c')));

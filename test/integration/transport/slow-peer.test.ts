@@ -31,7 +31,7 @@ async function startStallingPeer(): Promise<{ port: number; link: () => RawLink 
   let link: RawLink | undefined;
   const server = createServer((socket) => {
     link = new RawLink(socket);
-    link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: B }));
+    link.send(helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: B }));
     link.pause();
   });
   server.listen(0, '127.0.0.1');
@@ -53,7 +53,7 @@ it('a heartbeat overtakes megabytes of messages that are queued for a slow peer'
   cleanups.push(() => transport.close());
   await transport.bootstrap({
     initialMembers: [],
-    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
+    existingCluster: { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 },
   });
   const recorder = new Recorder();
   transport.setPeers([{ id: B, name: 'b', peerAddress: `127.0.0.1:${peer.port}` }]);
@@ -72,5 +72,5 @@ it('a heartbeat overtakes megabytes of messages that are queued for a slow peer'
   expect(link.receivedKinds.indexOf('messages')).toBeLessThanOrEqual(
     PEER_WINDOW_BYTES / PEER_CHUNK_BYTES + 1,
   );
-  expect(link.receivedKinds).not.toContain('lastPiece');
+  expect(link.receivedKinds).not.toContain('lastFragment');
 });

@@ -14,7 +14,7 @@ let ownEpoch: string;
 
 beforeAll(async () => {
   harness = await Harness.start();
-  ownEpoch = formatEpochToken(harness.member.service.status().history);
+  ownEpoch = formatEpochToken(harness.member.service.status().clusterEpoch);
   await harness.call(Tree.Create, { path: '/a', data: Buffer.from('kept') });
 });
 afterAll(() => harness.stop());

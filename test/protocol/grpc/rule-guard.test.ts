@@ -35,7 +35,7 @@ test('enabling enforce mode needs confirmation while members accept unauthentica
   const failure = await harness.call(services.Access.SetRule, { rule }).catch((error) => error);
   expect(failure.code).toBe(status.FAILED_PRECONDITION);
   expect(failure.details).toMatchInlineSnapshot(
-    `"these members allow joining without authentication: a. A member has full access, so enforcement was not enabled: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--allow-unauthenticated-peers, \`allowUnauthenticatedPeers\`)"`,
+    `"these members allow joining without authentication: a. A member has full access, so enforcement was not enabled: give all members certificates or a join secret first, or, if their peer ports are on a trusted network, accept the risk (--allow-unauthenticated-peers, \`allowUnauthenticatedPeers\`)"`,
   );
   await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });

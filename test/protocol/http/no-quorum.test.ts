@@ -16,7 +16,7 @@ const MARKER = 'injected-failure';
 async function openWithoutQuorum(open: ProtocolServerFactory): Promise<string> {
   const context = createFakeMemberContext({
     hasQuorum: false,
-    history: initialEpoch(asClusterId('c1')),
+    clusterEpoch: initialEpoch(asClusterId('c1')),
   });
   const attach = (): never => {
     throw new RollcallError('NO_QUORUM', MARKER);

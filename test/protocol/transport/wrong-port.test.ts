@@ -21,7 +21,7 @@ const join = (port: number) =>
       peerAddress: '',
       clusterId: '',
       generation: 1,
-      mark: '',
+      nonce: '',
     },
     authenticator: undefined,
   });

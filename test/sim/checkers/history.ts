@@ -96,7 +96,11 @@ export type RecordedResult =
    * A read returned. If the caller receives no revision, as with SDK reads, the read is checked by
    * its content.
    */
-  | { readonly type: 'answer'; readonly answer: QueryResult; readonly revision: number | undefined }
+  | {
+      readonly type: 'queryResult';
+      readonly result: QueryResult;
+      readonly revision: number | undefined;
+    }
   | {
       readonly type: 'failure';
       readonly code: ErrorCode;

@@ -53,14 +53,14 @@ class ReadChecker {
   }
 
   #checkRead(operation: OperationRecord, observed: RecordedResult): string | undefined {
-    if (operation.request.type !== 'read' || observed.type !== 'answer') return undefined;
+    if (operation.request.type !== 'read' || observed.type !== 'queryResult') return undefined;
     const { session } = operation;
     const { query } = operation.request;
-    if (observed.answer.type === 'denied')
+    if (observed.result.type === 'denied')
       return this.#replay.isClosed ? undefined : 'DENIED, although no ACL is restrictive';
     const { versions } = this.#replay;
     const checkAt: RevisionCheck = (revision) =>
-      diffReadResult(query, observed.answer, { versions, revision, session });
+      diffReadResult(query, observed.result, { versions, revision, session });
     const revision = getOperationRevision(operation);
     if (revision > 0) {
       if (revision < this.#history.truth.from) return undefined;

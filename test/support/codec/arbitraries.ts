@@ -53,7 +53,7 @@ export function anyConfiguration(): fc.Arbitrary<Configuration> {
       ...(removed.length > 0 && { removed }),
       ...(barredNames.length > 0 && { barred: barredNames }),
       ...(target > 0 && { target }),
-      ...(act && { act }),
+      ...(act && { change: act }),
     }));
 }
 

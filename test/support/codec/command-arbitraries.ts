@@ -204,7 +204,7 @@ export const anyCommandBody: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
     kind: fc.constant('refuse' as const),
     bodyHash: count,
-    refusal: fc.record({
+    rejection: fc.record({
       type: fc.constant('refused' as const),
       code: fc.constantFrom(...REJECTION_CODES),
       position: fc.integer({ min: -9, max: 9 }),

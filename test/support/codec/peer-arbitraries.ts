@@ -118,9 +118,9 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       request: anyMembershipRequest(),
     }),
     fc.record({
-      type: fc.constant('membershipAnswer' as const),
+      type: fc.constant('membershipResponse' as const),
       number: anyNumber(),
-      answer: fc.record({
+      response: fc.record({
         code: fc.constantFrom(undefined, ...ERROR_CODES),
         text: anyText(),
         isSettled: fc.boolean(),

@@ -77,7 +77,7 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     openedTime: count,
     member: anyMember,
     namespace: fc.constantFrom('', 'staging'),
-    holder: fc.constantFrom('', 'token:web'),
+    quotaKey: fc.constantFrom('', 'token:web'),
     identities: fc.array(fc.string(), { maxLength: 3 }),
     window: fc.array(
       fc.record({

@@ -322,7 +322,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
     });
 
     it('learns of a newer cluster epoch only from members that it dials', async () => {
-      const laterEpoch = { ...CLUSTER_EPOCH, generation: 2, mark: 'ab' };
+      const laterEpoch = { ...CLUSTER_EPOCH, generation: 2, nonce: 'ab' };
       const recovered = await startMember(fixture, 'r', laterEpoch);
       const unknownMember = await startMember(fixture, 's', { ...laterEpoch, generation: 3 });
       for (const member of [recovered, unknownMember]) {

@@ -25,8 +25,8 @@ async function initializeAndWrite(directory: string): Promise<void> {
   const storage = await openStorage(directory, { segmentBytes: 32 * 1024, allocateBytes: 8192 });
   await storage.writeIdentity({
     memberId: generateMemberId(createCryptoRandom()),
-    history: initialEpoch(asClusterId('c'.repeat(32))),
-    founders: INITIAL_MEMBERS,
+    clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
+    initialConfiguration: INITIAL_MEMBERS,
     boot: 1,
   });
   await writeForever(await storage.openLog());

@@ -63,8 +63,8 @@ export async function storeMember(
 ): Promise<StoredHistory> {
   await storage.writeIdentity({
     memberId: MEMBER,
-    history: initialEpoch(CLUSTER),
-    founders,
+    clusterEpoch: initialEpoch(CLUSTER),
+    initialConfiguration: founders,
     boot: 1,
   });
   const { log, checkpoints } = await storage.openLog();
@@ -130,8 +130,8 @@ async function recover(storage: MemberStorage, stored: StoredHistory): Promise<S
     const memberId = asMemberId('0000000000000002');
     const identity = {
       memberId,
-      history: initialEpoch(CLUSTER),
-      founders: INITIAL_CONFIGURATION,
+      clusterEpoch: initialEpoch(CLUSTER),
+      initialConfiguration: INITIAL_CONFIGURATION,
       boot: 1,
     };
     await storage.writeIdentity(identity);

@@ -34,7 +34,7 @@ export function createRandom(seed: number): Random {
 export const WAL_OPTIONS: WalOptions = {
   clusterId: asClusterId('c'.repeat(32)),
   memberId: asMemberId('0000000000000001'),
-  founders: INITIAL_MEMBERS,
+  initialConfiguration: INITIAL_MEMBERS,
   random: createRandom(1),
   allocateBytes: 4096,
 };

@@ -138,10 +138,10 @@ export async function startTransport(name: string, authenticator?: PeerAuthentic
     authenticator,
   });
   onTestFinished(() => transport.close());
-  const history = initialEpoch(CLUSTER);
+  const clusterEpoch = initialEpoch(CLUSTER);
   await transport.bootstrap({
     initialMembers: [],
-    existingCluster: { history, founders: [], version: 10 },
+    existingCluster: { clusterEpoch, initialMembers: [], version: 10 },
   });
   const recorder = new Recorder();
   transport.start(recorder);

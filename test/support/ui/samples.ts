@@ -37,7 +37,7 @@ function makeViewMetadata({ time }: Scene): ViewMetadata {
     ],
     revision: 48_211,
     leaderlessSince: 0,
-    who: 'token:ann',
+    actor: 'token:ann',
     isOpen: false,
     may: { operate: true, write: true, readValues: true },
   };
@@ -107,14 +107,14 @@ export function makeServiceRows(scene: Scene): ServiceRow[] {
 }
 
 function makeEventRow(id: string, overrides: Partial<EventRow>): EventRow {
-  return { id, time: 0, kind: '', text: '', who: '', why: '', place: '', ...overrides };
+  return { id, time: 0, kind: '', text: '', actor: '', reason: '', route: '', ...overrides };
 }
 
 function makeEventRows({ time, isDegraded }: Scene): EventRow[] {
   const lost = makeEventRow('1', {
     time: time - 7 * MINUTE,
     kind: 'lost',
-    place: 'services/web?tab=left',
+    route: 'services/web?tab=departures',
     text: '3 instances: all of host7; disconnected; web',
   });
   return [
@@ -122,23 +122,23 @@ function makeEventRows({ time, isDegraded }: Scene): EventRow[] {
     makeEventRow('2', {
       time: time - 12 * MINUTE,
       kind: 'change',
-      place: 'values/config/shop/limits',
+      route: 'tree/config/shop/limits',
       text: '/config/shop/limits',
-      who: 'token:ann',
-      why: 'Black Friday',
+      actor: 'token:ann',
+      reason: 'Black Friday',
     }),
     makeEventRow('3', {
       time: time - 13 * MINUTE,
       kind: 'drain',
-      place: 'services/web-admin',
+      route: 'services/web-admin',
       text: 'web-admin/host2-8080 for 1 h',
-      who: 'token:ann',
-      why: 'new disk',
+      actor: 'token:ann',
+      reason: 'new disk',
     }),
     makeEventRow('4', {
       time: time - 14 * MINUTE,
       kind: 'joined',
-      place: 'services/web-edge',
+      route: 'services/web-edge',
       text: 'web-edge/host4-8443 at 10.0.0.4:8443',
     }),
   ];
@@ -166,8 +166,8 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
             override: {
               action: 'drain',
               until: time + 46 * MINUTE,
-              who: 'token:ann',
-              why: 'new disk',
+              actor: 'token:ann',
+              reason: 'new disk',
             },
           }
         : {}),
@@ -195,33 +195,33 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
     revision: number,
     version: number,
     days: number,
-    who: string,
-    why: string,
+    actor: string,
+    reason: string,
   ) => ({
     revision,
     version,
     time: time - days * DAY,
-    who,
-    why,
+    actor,
+    reason,
     bytes: 78,
   });
   const viewMetadata = makeViewMetadata(scene);
   return {
     overview: {
       frame: viewMetadata,
-      problems: scene.isDegraded
+      issues: scene.isDegraded
         ? [
             {
               level: 'broken',
-              word: 'TOO FEW',
+              label: 'TOO FEW',
               since: time - 7 * MINUTE,
               text: 'web has 9 of 12 instances UP',
-              cause: 'services/web?tab=left',
+              cause: 'services/web?tab=departures',
               causeText: 'View departures',
             },
             {
               level: 'risk',
-              word: 'RISK',
+              label: 'RISK',
               since: time - 7 * MINUTE,
               text: 'r3 is not responding: one more failure stops writes',
               cause: 'cluster',
@@ -232,11 +232,11 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       services: rows.length,
       counts: makeCounts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
       calls: makeCallStats(1_204, scene.isDegraded ? 18 : 0),
-      callsSilent: scene.isDegraded ? ['r3'] : [],
-      survival: 'The cluster survives 1 member failure.',
-      happenings: makeEventRows(scene),
-      problemsInAll: scene.isDegraded ? 2 : 0,
-      unseen: '',
+      callsUnreachableMembers: scene.isDegraded ? ['r3'] : [],
+      failureTolerance: 'The cluster survives 1 member failure.',
+      events: makeEventRows(scene),
+      totalIssues: scene.isDegraded ? 2 : 0,
+      accessNotice: '',
     },
     services: {
       frame: viewMetadata,
@@ -250,15 +250,15 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       service: rows.find((row) => row.name === name) ?? rows[0]!,
       instances: makeInstanceRows(scene),
       matching: scene.isDegraded ? 9 : 12,
-      gone: scene.isDegraded
+      departures: scene.isDegraded
         ? [7, 8, 9].map((port) => ({
             id: `host7-808${port}`,
             address: '10.0.0.7',
             port: 8080 + port,
             time: time - 7 * MINUTE,
             reason: 'disconnected',
-            who: '',
-            isBack: false,
+            actor: '',
+            hasReturned: false,
             text: 'Its connection closed and it did not reconnect within its grace period of 5s.',
           }))
         : [],
@@ -267,20 +267,20 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         address: `10.0.1.${i + 1}`,
         isBehind: i === 2,
       })),
-      callsSilent: [],
-      silent: [],
-      unseen: '',
+      callsUnreachableMembers: [],
+      unreachableMembers: [],
+      accessNotice: '',
       settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
     },
-    values: {
+    tree: {
       frame: viewMetadata,
       path,
       value: {
         version: 7,
         revision: 48_100,
         time: time - 1 * DAY,
-        who: 'token:ann',
-        why: 'Black Friday',
+        actor: 'token:ann',
+        reason: 'Black Friday',
         bytes: SAMPLE_LIMITS_JSON.length,
         kind: 'persistent',
         text: SAMPLE_LIMITS_JSON,
@@ -301,19 +301,19 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
     },
     events: {
       frame: viewMetadata,
-      happenings: makeEventRows(scene),
-      silent: [],
+      events: makeEventRows(scene),
+      unreachableMembers: [],
       since: time - 3 * DAY,
       hasMore: true,
-      unseen: '',
+      accessNotice: '',
     },
     find: {
       frame: viewMetadata,
       services: matching.slice(0, 20),
       instances: makeInstanceRows(scene).map(({ id }) => ({ service: 'web', id })),
-      gone: [],
+      departures: [],
       values: ['/config/shop/limits'],
-      happenings: makeEventRows(scene),
+      events: makeEventRows(scene),
     },
     cluster: {
       frame: viewMetadata,
@@ -325,18 +325,18 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         ...(scene.isDegraded && i === 2
           ? {
               role: 'no response',
-              isWell: false,
+              isHealthy: false,
               isAbsent: true,
-              trouble: 'r3 is not responding to r1 since 11:57',
+              issue: 'r3 is not responding to r1 since 11:57',
             }
           : {
               role: i === 0 ? 'leader' : 'follows r1',
-              isWell: true,
+              isHealthy: true,
               isAbsent: false,
-              trouble: '',
+              issue: '',
             }),
       })),
-      survival: scene.isDegraded
+      failureTolerance: scene.isDegraded
         ? 'One more failure stops writes.'
         : 'The cluster survives 1 member failure.',
       sessions: rows.slice(0, 12).map((row, i) => ({
@@ -348,10 +348,10 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         opened: time - 2 * DAY,
         isDetached: i === 3,
       })),
-      sessionsInAll: 228,
+      totalSessions: 228,
       nodes: 4_312,
       watches: 611,
-      unseen: '',
+      accessNotice: '',
     },
   };
 }

@@ -35,7 +35,7 @@ const inspectBytes = (bytes: Uint8Array) => {
 
 test('inspecting a backup reports its cluster, member, epoch and the counts of its contents', async () => {
   expect(await verifyBackup(file)).toMatchObject({
-    head: { cluster: 'shop', member: 'r2', history: { generation: 1 } },
+    head: { cluster: 'shop', member: 'r2', clusterEpoch: { generation: 1 } },
     nodes: 29,
     instances: 3,
     sessions: 3,

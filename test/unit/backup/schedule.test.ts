@@ -48,7 +48,7 @@ function startSchedule(
     if (attempts++ < initialFailures) throw new Error('no quorum');
     yield* generateBackupBlocks(createSampleState());
   }
-  const source = { member: 'r1', cluster: 'shop', history: EPOCH };
+  const source = { member: 'r1', cluster: 'shop', clusterEpoch: EPOCH };
   const schedule = new BackupSchedule({
     everyMs: 500,
     keep: 3,
@@ -77,9 +77,9 @@ function startSchedule(
  * Returns the file name prefix of member r1's backups in the given cluster epoch, by taking one
  * backup.
  */
-async function fileNamePrefix(history: ClusterEpoch): Promise<string> {
+async function fileNamePrefix(clusterEpoch: ClusterEpoch): Promise<string> {
   const dir = temporaryDirectory();
-  const singleRun = startSchedule({ dir, history, everyMs: 3_600_000 });
+  const singleRun = startSchedule({ dir, clusterEpoch, everyMs: 3_600_000 });
   await waitForIo(() => readdirSync(dir).some(isCompleteBackup));
   await singleRun.stop();
   return readdirSync(dir)[0]!.replace(/\d{8}T\d{6}Z\.backup$/, '');
@@ -150,10 +150,10 @@ test('same-named members of different clusters or epochs each keep their own bac
   const epochs = [
     EPOCH,
     initialEpoch(asClusterId('d'.repeat(32))),
-    { ...EPOCH, generation: 2, mark: 'one' },
-    { ...EPOCH, generation: 2, mark: 'other' },
+    { ...EPOCH, generation: 2, nonce: 'one' },
+    { ...EPOCH, generation: 2, nonce: 'other' },
   ];
-  const runs = epochs.map((history) => startSchedule({ dir, history, keep: 1 }));
+  const runs = epochs.map((clusterEpoch) => startSchedule({ dir, clusterEpoch, keep: 1 }));
   await advance(500, runs.length);
   await advance(500, runs.length);
   await waitForIo(() => runs.every(({ attempts }) => attempts === 3));

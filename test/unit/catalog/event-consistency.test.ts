@@ -109,7 +109,7 @@ class Subscriber extends FeedReader {
 
   /** Delivers the initial snapshot of a service that has no instances. */
   sendEmptySnapshot(revision: number): this {
-    const flags = { complete: true, resync: false, isForeign: false, restarted: false };
+    const flags = { complete: true, resync: false, isEpochChanged: false, restarted: false };
     const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
     this.deliver({ ...snapshot, revision: asRevision(revision) });
     this.pull();

@@ -13,7 +13,7 @@ import { TestLog } from '../../support/client/service-cache-setup.js';
 
 const OWN_EPOCH = initialEpoch(asClusterId('ours'));
 const OTHER_EPOCH = initialEpoch(asClusterId('other'));
-const RECOVERED_EPOCH: ClusterEpoch = { ...OWN_EPOCH, generation: 2, mark: 'm' };
+const RECOVERED_EPOCH: ClusterEpoch = { ...OWN_EPOCH, generation: 2, nonce: 'm' };
 
 function start(
   endpoints: readonly string[],

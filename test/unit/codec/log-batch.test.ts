@@ -94,13 +94,13 @@ describe('log batch encoding', () => {
 
 describe('Raft configuration encoding', () => {
   it('a Raft configuration from a newer version is preserved as opaque bytes', () => {
-    const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
-    const bytes = encodeConfiguration({ voters: [], learners: [], unread });
-    expect(decodeConfiguration(bytes)).toEqual({ voters: [], learners: [], unread });
+    const undecoded = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
+    const bytes = encodeConfiguration({ voters: [], learners: [], undecoded });
+    expect(decodeConfiguration(bytes)).toEqual({ voters: [], learners: [], undecoded });
     const knownVersionPayload = { version: MAX_SUPPORTED_VERSION, bytes: Uint8Array.of(1) };
     expect(
       decodeConfiguration(
-        encodeConfiguration({ voters: [], learners: [], unread: knownVersionPayload }),
+        encodeConfiguration({ voters: [], learners: [], undecoded: knownVersionPayload }),
       ),
     ).toBeUndefined();
   });

@@ -106,7 +106,7 @@ describe('peer messages', () => {
 
 describe('the peer hello message', () => {
   const hello: PeerHello = {
-    history: { lineage: asClusterId('c'.repeat(32)), generation: 2, mark: 'ab' },
+    clusterEpoch: { clusterId: asClusterId('c'.repeat(32)), generation: 2, nonce: 'ab' },
     memberId: asMemberId('a'.repeat(16)),
     name: 'alpha',
     protocolVersion: 1,
@@ -115,7 +115,7 @@ describe('the peer hello message', () => {
 
   it('a peer hello round-trips with and without its optional fields', () => {
     expect(decodeHello(encodeHello(hello))).toEqual(hello);
-    const helloWithoutCluster = { ...hello, history: undefined };
+    const helloWithoutCluster = { ...hello, clusterEpoch: undefined };
     expect(decodeHello(encodeHello(helloWithoutCluster))).toEqual(helloWithoutCluster);
     const helloResponse = { ...hello, remembered: { term: asTerm(300), index: asIndex(0) } };
     expect(decodeHello(encodeHello(helloResponse))).toEqual(helloResponse);

@@ -97,7 +97,7 @@ describe('the order of keys', () => {
       openedTime: 0,
       member: asMemberId('00000000000000aa'),
       namespace: '',
-      holder: '',
+      quotaKey: '',
       identities: [],
       window: [],
     });

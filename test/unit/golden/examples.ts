@@ -118,7 +118,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     openedTime: TIME,
     member: MEMBER,
     namespace: '',
-    holder: 'cert:web',
+    quotaKey: 'cert:web',
     identities: ['ip:10.0.0.7', 'token:web'],
     window: [
       { seq: 1, bodyHash: 0xdeadbeef, revision: toRevision(50), outcome: { type: 'deleted' } },
@@ -144,7 +144,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     openedTime: TIME,
     member: MEMBER,
     namespace: '',
-    holder: 'cert:web',
+    quotaKey: 'cert:web',
     identities: ['ip:10.0.0.7', 'token:web'],
     window: [
       {
@@ -169,7 +169,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     openedTime: TIME,
     member: MEMBER,
     namespace: 'staging',
-    holder: '',
+    quotaKey: '',
     identities: ['ip:10.0.0.7', 'token:web'],
     window: [],
   },
@@ -247,7 +247,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   'a token that was renewed': {
     table: 'rule',
     name: 'web',
-    rule: { ...TOKEN, former: { hash: 'cd'.repeat(32), expiresAt: TIME } },
+    rule: { ...TOKEN, previous: { hash: 'cd'.repeat(32), expiresAt: TIME } },
   },
   'a token with a TTL': { table: 'rule', name: 'web', rule: { ...TOKEN, ttlMs: 86_400_000 } },
   'a token of a namespace': { table: 'rule', name: `${STAGING}/ci`, rule: TOKEN },
@@ -339,7 +339,13 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     actor: 'bob',
     reason: 'on call',
   },
-  'a rule that goes': { kind: 'removeRule', what: 'token', name: 'web', actor: 'bob', reason: '' },
+  'a rule that goes': {
+    kind: 'removeRule',
+    ruleKind: 'token',
+    name: 'web',
+    actor: 'bob',
+    reason: '',
+  },
   'a new namespace': { kind: 'createNamespace', name: 'staging', actor: 'bob', reason: '' },
   'a namespace that goes': {
     kind: 'removeNamespace',
@@ -374,7 +380,12 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'a refusal in the place of a change': {
     kind: 'refuse',
     bodyHash: 0xfeed,
-    refusal: { type: 'refused', code: 'DENIED', position: -2, detail: 'cert:ann lacks "read /a"' },
+    rejection: {
+      type: 'refused',
+      code: 'DENIED',
+      position: -2,
+      detail: 'cert:ann lacks "read /a"',
+    },
   },
 };
 /**
@@ -404,18 +415,18 @@ export const HARD_STATE: HardState = {
  */
 export async function createExampleDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
-  const history = initialEpoch(OWNER.clusterId);
+  const clusterEpoch = initialEpoch(OWNER.clusterId);
   await writeIdentity(disk, {
     memberId: MEMBER,
-    history,
-    founders: INITIAL_CONFIGURATION,
+    clusterEpoch,
+    initialConfiguration: INITIAL_CONFIGURATION,
     version: 12,
     boot: 4,
     name: 'r1',
   });
   const options = {
     ...OWNER,
-    founders: INITIAL_CONFIGURATION,
+    initialConfiguration: INITIAL_CONFIGURATION,
     random: createRandom(1),
     allocateBytes: 512,
   };
@@ -452,7 +463,7 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
   'an operator wants five voters': {
     ...INITIAL_CONFIGURATION,
     target: 5,
-    act: { action: 'memberVoters', subject: '5', actor: 'ada@ops', reason: 'a third rack' },
+    change: { action: 'memberVoters', subject: '5', actor: 'ada@ops', reason: 'a third rack' },
   },
 };
 

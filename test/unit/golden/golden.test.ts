@@ -130,7 +130,7 @@ describe('the golden log segment', () => {
 
   test('scanning the golden log segment yields the expected operations', () => {
     const scan = scanSegment(readGoldenSegment(), { owner: OWNER, number: 1 });
-    expect(scan.verdict).toEqual({ type: 'sound' });
+    expect(scan.verdict).toEqual({ type: 'intact' });
     expect(scan.preamble).toMatchObject({ ...OWNER, number: 1 });
     expect(scan.hardState).toEqual(HARD_STATE);
     const batchOperations = scan.operations.filter(({ type }) => type === 'run');
@@ -146,7 +146,11 @@ describe('the golden log segment', () => {
   test('log recovery from the golden segment yields the expected base, hard state and entries', async () => {
     const goldenDisk = new MemoryDisk();
     goldenDisk.overwrite(SEGMENT, readGoldenSegment());
-    const options = { ...OWNER, founders: INITIAL_CONFIGURATION, random: createRandom(2) };
+    const options = {
+      ...OWNER,
+      initialConfiguration: INITIAL_CONFIGURATION,
+      random: createRandom(2),
+    };
     const { recovered } = await openWal(goldenDisk, options);
     expect(recovered.damage).toBeUndefined();
     expect(recovered.base).toEqual(CHECKPOINT.snapshot);
@@ -212,8 +216,8 @@ test('the golden identity.json decodes to the expected member identity', async (
   const { memberId, clusterId } = OWNER;
   const identity = {
     memberId,
-    history: initialEpoch(clusterId),
-    founders: INITIAL_CONFIGURATION,
+    clusterEpoch: initialEpoch(clusterId),
+    initialConfiguration: INITIAL_CONFIGURATION,
     version: 12,
     boot: 4,
     name: 'r1',
@@ -227,7 +231,11 @@ test('the golden quarantine.json is recovered with its reason and hard state fla
     'quarantine.json',
     new Uint8Array(Buffer.from(readGoldenFile('quarantine.json.txt'))),
   );
-  const options = { ...OWNER, founders: INITIAL_CONFIGURATION, random: createRandom(2) };
+  const options = {
+    ...OWNER,
+    initialConfiguration: INITIAL_CONFIGURATION,
+    random: createRandom(2),
+  };
   const { recovered } = await openWal(goldenDisk, options);
   expect(recovered).toMatchObject({ damage: 'no frame at 4096', hardStateIntact: true });
 });

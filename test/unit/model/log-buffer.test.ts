@@ -33,7 +33,7 @@ test('the log buffer retains warnings and errors with their event and fields, an
 
 test('the log buffer omits a field whose value already appears in the message', () => {
   const { log } = setUpLog();
-  const why = 'token:shop does not have the permission "write /x"';
+  const reason = 'token:shop does not have the permission "write /x"';
   const who = 'ip:10.0.0.7 token:shop';
   const clock = { nowMs: () => 0 };
   const reportDenial = createDenialLogger({
@@ -41,7 +41,7 @@ test('the log buffer omits a field whose value already appears in the message', 
     clock,
     metrics: { accessDenied: () => {} },
   });
-  reportDenial({ identities: who.split(' '), why, isRefused: true });
+  reportDenial({ identities: who.split(' '), reason, isRefused: true });
   expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
     `"refused: token:shop does not have the permission "write /x" (identities ip:10.0.0.7 token:shop)"`,
   );

@@ -26,8 +26,8 @@ function createClusterWithEntries(): Cluster {
 }
 
 describe('a configuration that only a newer build can read', () => {
-  const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1) };
-  const configuration = { voters: [], learners: [], unread };
+  const undecoded = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1) };
+  const configuration = { voters: [], learners: [], undecoded };
   const envelope = { from: asMemberId('a'), to: asMemberId('b'), term: asTerm(2) };
 
   it('a configuration entry from a newer build stops the member before it is appended to the log', () => {

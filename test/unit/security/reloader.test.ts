@@ -68,29 +68,29 @@ it('a half-finished renewal keeps the old credentials and logs one error until i
   writeFileSync(files.cert, second.cert);
   await reloader.reload();
   await reloader.reload();
-  expect(reloader.problem).toEqual(mentioning(files.key, files.cert));
+  expect(reloader.reloadError).toEqual(mentioning(files.key, files.cert));
   expect(reloader.current.cert).toBe(first.cert);
   expect(log.error).toHaveBeenCalledTimes(1);
   writeFileSync(files.key, second.key);
   await reloader.reload();
-  expect(reloader.problem).toBeUndefined();
+  expect(reloader.reloadError).toBeUndefined();
   expect(reloads).toHaveLength(1);
 });
 
 it('restoring the old certificate files clears the reload error', async () => {
   renameSync(files.ca, `${files.ca}.old`);
   await reloader.reload();
-  expect(reloader.problem).toContain(files.ca);
+  expect(reloader.reloadError).toContain(files.ca);
   renameSync(`${files.ca}.old`, files.ca);
   await reloader.reload();
-  expect(reloader.problem).toBeUndefined();
+  expect(reloader.reloadError).toBeUndefined();
   expect(reloads).toEqual([]);
 });
 
 it('the reloader rejects the certificate of another member', async () => {
   certDir.files(await issueMemberCertificate(ca, 'r2'), ca.cert);
   await reloader.reload();
-  expect(reloader.problem).toContain('rollcall://demo/member/r1');
+  expect(reloader.reloadError).toContain('rollcall://demo/member/r1');
   expect(reloader.current.cert).toBe(first.cert);
 });
 
@@ -124,7 +124,7 @@ it('the reloader warns once a day about a certificate that is about to expire', 
   expect(await countWarningsAt(expiresAt - 2 * 3_600_000)).toBe(1);
   expect(await countWarningsAt(expiresAt + 3_600_000)).toBe(1);
   expect(await countWarningsAt(expiresAt + 23 * 3_600_000)).toBe(2);
-  expect(reloader.problem).toBeUndefined();
+  expect(reloader.reloadError).toBeUndefined();
 });
 
 it('a closed reloader neither loads new files nor notifies listeners', async () => {

@@ -108,13 +108,13 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     rule: { kind: 'holder', roles: ['admin'] },
     ...AUDIT_INFO,
   },
-  removeRule: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...AUDIT_INFO },
+  removeRule: { kind: 'removeRule', ruleKind: 'holder', name: 'cert:root', ...AUDIT_INFO },
   createNamespace: { kind: 'createNamespace', name: 'made', ...AUDIT_INFO },
   removeNamespace: { kind: 'removeNamespace', name: 'other', recursive: true, ...AUDIT_INFO },
   refuse: {
     kind: 'refuse',
     bodyHash: 1,
-    refusal: { type: 'refused', code: 'DENIED', position: 0, detail: '' },
+    rejection: { type: 'refused', code: 'DENIED', position: 0, detail: '' },
   },
 };
 
@@ -124,8 +124,8 @@ const QUERIES: Examples<Query, 'type'> = {
   get: { type: 'get', path: '/config' },
   stat: { type: 'stat', path: '/config' },
   names: { type: 'names', path: '/' },
-  several: {
-    type: 'several',
+  batch: {
+    type: 'batch',
     queries: [
       { type: 'get', path: '/config' },
       { type: 'names', path: '/' },
@@ -145,14 +145,14 @@ const QUERIES: Examples<Query, 'type'> = {
   overrides: { type: 'overrides', service: '', ...PAGE },
   suspects: { type: 'suspects', service: 'web', after: '', limit: 0 },
   departures: { type: 'departures', service: 'web', id: '' },
-  left: { type: 'left', find: '' },
+  findDepartures: { type: 'findDepartures', find: '' },
   sessions: { type: 'sessions', after: NO_SESSION_ID, limit: 0 },
   session: { type: 'session', session: asSessionId(1), ...PAGE },
   audit: { type: 'audit', before: asRevision(0), limit: 0, withValues: true },
   rules: { type: 'rules' },
   preview: {
     type: 'preview',
-    change: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...AUDIT_INFO },
+    change: { kind: 'removeRule', ruleKind: 'holder', name: 'cert:root', ...AUDIT_INFO },
   },
   explain: { type: 'explain', identities: ['cert:root'], verb: 'read', path: '/config' },
 };

@@ -42,10 +42,10 @@ describe('ACLs on reads', () => {
       admin.write(setAcl('/services/web/x', annOnlyAcl));
       solo.turn();
       const anonymousClient = connectAs(solo, []);
-      expect(runQuery(solo, anonymousClient, query)).toMatchObject({ answer: { type: 'denied' } });
+      expect(runQuery(solo, anonymousClient, query)).toMatchObject({ result: { type: 'denied' } });
       expect(serializeDeliveries(anonymousClient)).not.toContain('secret');
       expect(runQuery(solo, connectAs(solo, ANN), query)).not.toMatchObject({
-        answer: { type: 'denied' },
+        result: { type: 'denied' },
       });
     },
   );
@@ -72,7 +72,7 @@ describe('ACLs on reads', () => {
     const anonymousClient = connectAs(solo, []);
     const statResponseType = (path: string) => {
       const delivery = runQuery(solo, anonymousClient, { type: 'stat', path });
-      return delivery?.type === 'answer' ? delivery.answer.type : undefined;
+      return delivery?.type === 'queryResult' ? delivery.result.type : undefined;
     };
     expect(['/a/closed', '/a/closed/open', '/a/closed/none'].map(statResponseType)).toEqual(
       Array(3).fill('stat'),
@@ -84,12 +84,12 @@ describe('ACLs on reads', () => {
   it('a multi-read denies only the paths that the client may not read', () => {
     const { solo } = setUpAclFixture();
     const queries = ['/a/closed', '/a/open'].map((path) => ({ type: 'get', path }) as const);
-    const response = runQuery(solo, connectAs(solo, []), { type: 'several', queries });
-    const answers = [
-      { type: 'denied', what: '/a/closed' },
+    const response = runQuery(solo, connectAs(solo, []), { type: 'batch', queries });
+    const results = [
+      { type: 'denied', subject: '/a/closed' },
       { type: 'node', node: { path: '/a/open' } },
     ];
-    expect(response).toMatchObject({ answer: { answers } });
+    expect(response).toMatchObject({ result: { results } });
   });
 
   it('details of a departed instance are hidden from a client that may not read its service', () => {
@@ -104,13 +104,13 @@ describe('ACLs on reads', () => {
     runQuery(solo, anonymousClient, { type: 'departures', service: 'web', id: 'gone' });
     runQuery(solo, anonymousClient, { type: 'departures', service: 'web', id: 'x' });
     runQuery(solo, anonymousClient, { type: 'overrides', service: '', after: '', limit: 0 });
-    runQuery(solo, anonymousClient, { type: 'left', find: 'gone' });
+    runQuery(solo, anonymousClient, { type: 'findDepartures', find: 'gone' });
     expect(serializeDeliveries(anonymousClient)).not.toContain('secret');
     const ann = connectAs(solo, ANN);
     for (const query of [
       { type: 'departures', service: 'web', id: 'gone' },
       { type: 'overrides', service: '', after: '', limit: 0 },
-      { type: 'left', find: 'gone' },
+      { type: 'findDepartures', find: 'gone' },
     ] as const) {
       runQuery(solo, ann, query);
       expect(serializeDeliveries(ann)).toContain('secret');
@@ -128,8 +128,8 @@ describe('ACLs on reads', () => {
     solo.turn();
     const { session } = owner;
     const query = { type: 'session', session, after: '', limit: 0 } as const;
-    expect(runQuery(solo, connectAs(solo, []), query)).toMatchObject({ answer: { paths: [] } });
-    const responseWithAllPaths = { answer: { paths: ['/a/shut/hidden'] } };
+    expect(runQuery(solo, connectAs(solo, []), query)).toMatchObject({ result: { paths: [] } });
+    const responseWithAllPaths = { result: { paths: ['/a/shut/hidden'] } };
     expect(runQuery(solo, connectAs(solo, ANN), query)).toMatchObject(responseWithAllPaths);
   });
 
@@ -142,9 +142,9 @@ describe('ACLs on reads', () => {
     const { session } = owner;
     const query = { type: 'session', session, after: '', limit: 0 } as const;
     expect(runQuery(solo, connectAs(solo, []), query)).toMatchObject({
-      answer: { paths: ['/a/mine'] },
+      result: { paths: ['/a/mine'] },
     });
-    const responseWithAllPaths = { answer: { paths: ['/a/hidden', '/a/mine'] } };
+    const responseWithAllPaths = { result: { paths: ['/a/hidden', '/a/mine'] } };
     expect(runQuery(solo, connectAs(solo, ANN), query)).toMatchObject(responseWithAllPaths);
   });
 });

@@ -33,7 +33,7 @@ class Fixture {
   readonly calls = new CallStatsStore({
     state: this.driver,
     clock: { nowMs: () => this.nowMs, wallMs: () => 1_700_000_000_000 + this.nowMs },
-    gate: {
+    authorizer: {
       checkAccess: (identities, _, path) =>
         this.deniedPaths.has(`${identities[0]} ${path}`) ? 'no' : undefined,
     },
@@ -187,7 +187,7 @@ test.each<[string, readonly ServiceReport[]]>([
   const fixture = new Fixture('web/a');
   fixture.caller()(...services);
   expect(fixture.rows().services).toEqual([]);
-  expect(fixture.calls.reportCounts).toEqual({ taken: 1, refused: 1 });
+  expect(fixture.calls.reportCounts).toEqual({ received: 1, refused: 1 });
 });
 
 test('an identity without grants for a service can neither report on it nor read its calls', () => {

@@ -18,8 +18,8 @@ function warningAfterAddressChange(movedMember: string): string | undefined {
   const initialConfiguration = { voters, learners: [] };
   const identity = {
     memberId: asMemberId('r2'),
-    history: initialEpoch(CLUSTER),
-    founders: initialConfiguration,
+    clusterEpoch: initialEpoch(CLUSTER),
+    initialConfiguration,
     boot: 1,
   };
   return describeIgnoredInitialMembers(identity, { initialMembers });
@@ -29,8 +29,8 @@ test('an extra entry in initial-members causes a warning, unless the member is c
   const voters = [{ ...MEMBERS[0]!, id: asMemberId('r1') }];
   const identity = {
     memberId: asMemberId('r1'),
-    history: initialEpoch(CLUSTER),
-    founders: { voters, learners: [] },
+    clusterEpoch: initialEpoch(CLUSTER),
+    initialConfiguration: { voters, learners: [] },
     boot: 1,
   };
   const configured = { initialMembers: MEMBERS };

@@ -55,8 +55,8 @@ it('a large denied write is logged without its body and keeps its order among ot
     `${requestIds[2]} there`,
   ]);
   expect(bytes()).toBeLessThan(1_000);
-  const why = 'cert:ann does not have the permission "write /b"';
-  expect(solo.denials).toEqual([{ identities: ['cert:ann'], why, isRefused: true }]);
+  const reason = 'cert:ann does not have the permission "write /b"';
+  expect(solo.denials).toEqual([{ identities: ['cert:ann'], reason, isRefused: true }]);
 });
 
 it('a large write is accepted if it was just permitted, even on a member that has not applied that rule yet', () => {

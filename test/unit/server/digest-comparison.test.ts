@@ -34,7 +34,7 @@ class Fixture {
   }
 
   get mismatch(): unknown {
-    return this.comparison.findOwnMismatch(this.nowMs);
+    return this.comparison.findLocalMismatch(this.nowMs);
   }
 
   get isSplit(): boolean {

@@ -50,7 +50,7 @@ function simulateRollout(
   });
   const callStats = new CallStatsStore({
     state,
-    gate: authorizer,
+    authorizer,
     clock: { nowMs: () => 0, wallMs: () => 0 },
   });
   const report = (identity: string, oldVersionCalls: CallResults, newVersionCalls: CallResults) => {

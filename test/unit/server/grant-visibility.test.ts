@@ -31,7 +31,7 @@ function setUp() {
   rule('', { kind: 'mode', mode: 'enforce' });
   trio.advance(500);
   const laggingMember = trio.followers[0]!;
-  const access = laggingMember.parts.clients.gate;
+  const access = laggingMember.parts.clients.authorizer;
   trio.partitioned.add(trio.idOf(laggingMember));
   rule('ip:10.0.0.7', { kind: 'holder', roles: ['caller'] });
   rule('web', { kind: 'token', roles: ['caller'], hash, expiresAt: 0 });
@@ -41,7 +41,7 @@ function setUp() {
 }
 
 function createAuthenticator({ parts }: Core, trio: ThreeMemberCluster): TokenAuthenticator {
-  const access = parts.clients.gate;
+  const access = parts.clients.authorizer;
   const deps = { nowMs: () => trio.nowMs, wallMs: () => trio.nowMs, after: () => {} };
   const metrics = { loginFailed() {} };
   return new TokenAuthenticator({ member: 'r1', access, logger: NOOP_LOGGER, metrics, deps });

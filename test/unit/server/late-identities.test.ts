@@ -19,7 +19,7 @@ describe('changing the identities of a connection', () => {
     client.attachment.identify([]);
     const finalWrite = client.write(set('/a/closed', 'last'));
     solo.turn();
-    expect(client.deliveries[0]).toMatchObject({ answer: { type: 'denied' } });
+    expect(client.deliveries[0]).toMatchObject({ result: { type: 'denied' } });
     expect(client.takeDeliveries()).toEqual([
       `${requestsBefore[0]} absent`,
       `${requestsBefore[1]} DENIED`,

@@ -19,7 +19,7 @@ test.each([0, 1])(
       isDryRun: false,
       by: { actor: '', reason: '' },
     } as const;
-    trio.followers[i]!.parts.memberQuestions.submit(request, 0, (response) =>
+    trio.followers[i]!.parts.membershipForwarder.submit(request, 0, (response) =>
       responses.push(response),
     );
     trio.advance(1_000);

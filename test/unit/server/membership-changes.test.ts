@@ -51,7 +51,7 @@ function setUp() {
     clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
     status: () => ({ name: 'r1', peerAddress: 'r1:1' }),
     outgoing: {
-      send: (_to: string, { answer }: MembershipReply) => void responseCodes.push(answer.code),
+      send: (_to: string, { response }: MembershipReply) => void responseCodes.push(response.code),
     },
   } as unknown as MembershipChangesDeps;
   const changes = new MemberChanges(member('r1').id, deps, { silentMs: UNREACHABLE_MS });
@@ -75,7 +75,7 @@ test('a voter that is unreachable for long enough is removed in favor of its rep
   expect(proposed).toEqual([]);
   advance(TICK_MS, ['r3', 'successor']);
   expect(proposed[0]?.voters.map(({ id }) => id)).toEqual(['r1', 'r3']);
-  expect(proposed[0]?.act).toMatchObject({ action: 'memberRemove', actor: 'as member:r1' });
+  expect(proposed[0]?.change).toMatchObject({ action: 'memberRemove', actor: 'as member:r1' });
 });
 
 test('a live voter is not removed when the leader itself stalled and then hears from the others first', () => {

@@ -204,7 +204,7 @@ test('an even or out-of-range voter target is rejected, and promoting beyond the
     `"the target is 5 voters: 2 more will be promoted, two at a time once they have caught up; learners now: r4: 3 voters with a quorum of 2; survives 1 member failure"`,
   );
   expect(plan).toMatchObject({
-    next: { target: 5, act: { action: 'memberVoters', subject: '5' } },
+    next: { target: 5, change: { action: 'memberVoters', subject: '5' } },
   });
   expect(planMemberAction(makeCluster(setup), 'promote', 'r4')).toMatchObject({
     next: { target: 5 },

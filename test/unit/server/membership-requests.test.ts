@@ -80,15 +80,15 @@ test('a response to a request from an earlier boot is not matched to a request o
   requester.submit(joinRequest({}), 0, (response) => responses.push(response));
   const [previousBootNumber, currentBootNumber] = numbers as [number, number];
   requester.handleReply({
-    type: 'membershipAnswer',
+    type: 'membershipResponse',
     number: previousBootNumber,
-    answer: successResponse('r3 leads'),
+    response: successResponse('r3 leads'),
   });
   expect(responses).toEqual([]);
   requester.handleReply({
-    type: 'membershipAnswer',
+    type: 'membershipResponse',
     number: currentBootNumber,
-    answer: successResponse('r4 learns'),
+    response: successResponse('r4 learns'),
   });
   expect(responses).toEqual([successResponse('r4 learns')]);
 });

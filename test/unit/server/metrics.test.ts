@@ -38,7 +38,7 @@ test('a scrape reports a service below its expected count as degraded, and count
   expect(text).toContain('rollcall_service_calls_total{service="web",result="error"} 1\n');
   expect(text).toContain('rollcall_service_call_seconds_bucket{service="web",le="0.0016"} 1\n');
   expect(text).toContain('rollcall_service_call_seconds_count{service="web"} 2\n');
-  expect(text).toContain('rollcall_call_reports_total{result="taken"} 2\n');
+  expect(text).toContain('rollcall_call_reports_total{result="accepted"} 2\n');
   expect(text).toContain('rollcall_caller_behind_max_seconds 1.5\n');
 });
 
@@ -146,7 +146,7 @@ test('a scrape reports when the current certificate expires and whether a newer 
   expect(await scrapeLines()).toEqual([]);
   metrics.certificate({
     current: { expiresAt: Date.now() + 3_600_500 },
-    problem: 'a key that does not fit',
+    reloadError: 'a key that does not fit',
   });
   const [expiryLine, rejectedLine] = await scrapeLines();
   expect(expiryLine).toMatch(/_expiry_seconds 3600(\.\d+)?$/);
@@ -175,7 +175,7 @@ async function listMetricRows(): Promise<string[]> {
   metrics.request('Tree.Get', 'OK', 0.001);
   metrics.registerListener('zookeeper', () => ({ connections: 1, watches: 1 }));
   metrics.plaintext('client', new EventEmitter());
-  metrics.certificate({ current: { expiresAt: 0 }, problem: undefined });
+  metrics.certificate({ current: { expiresAt: 0 }, reloadError: undefined });
   const allMetrics = await metrics.registry.getMetricsAsJSON();
   const rollcallMetrics = allMetrics.filter(
     ({ name }) => !/^rollcall_(process|nodejs)_/.test(name),

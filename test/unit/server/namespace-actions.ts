@@ -91,7 +91,7 @@ const change: fc.Arbitrary<CommandBody> = fc.oneof(
       ...AUDIT_INFO,
     } as const;
   }),
-  fc.constant({ kind: 'removeRule', what: 'holder', name: 'cert:bob', ...AUDIT_INFO } as const),
+  fc.constant({ kind: 'removeRule', ruleKind: 'holder', name: 'cert:bob', ...AUDIT_INFO } as const),
 );
 
 const FULL_PAGE = { after: '', limit: 0, withData: true };
@@ -113,7 +113,7 @@ const query: fc.Arbitrary<Query> = fc.oneof(
       { type: 'get', path: nodePath } as const,
       { type: 'names', path: '/' } as const,
     ];
-    return { type: 'several', queries } as const;
+    return { type: 'batch', queries } as const;
   }),
   fc.constantFrom('', '/', '/a').map((prefix) => ({ type: 'owned', prefix }) as const),
   service.map(
@@ -184,7 +184,7 @@ const REVISION_FIELDS = new Set([
  */
 export function normalizeDeliveries({ deliveries }: TestClient, since: number): unknown {
   const relevantDeliveries = deliveries.flatMap((delivery): object[] => {
-    if (delivery.type === 'answer') return [{ ...delivery, revision: 0 }];
+    if (delivery.type === 'queryResult') return [{ ...delivery, revision: 0 }];
     const isDoneOutcome = delivery.type === 'outcome' && delivery.outcome.type === 'done';
     if (isDoneOutcome || delivery.type === 'snapshot') return [{ ...delivery, revision: 0 }];
     return ['outcome', 'failure', 'events', 'sessionEnded'].includes(delivery.type)

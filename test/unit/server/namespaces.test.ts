@@ -260,7 +260,7 @@ describe('access rules of a namespace', () => {
       cluster.solo.turn();
       return client.deliveries;
     };
-    const expectedDecision = (isAllowed: boolean) => [{ answer: { verdict: { isAllowed } } }];
+    const expectedDecision = (isAllowed: boolean) => [{ result: { verdict: { isAllowed } } }];
     expect(explainAccess('cert:ann', 'cert:root', 'admin')).toMatchObject(expectedDecision(false));
     expect(explainAccess('cert:ann', 'cert:both', 'admin')).toMatchObject(expectedDecision(false));
     expect(explainAccess('cert:ann', 'cert:both', 'read')).toMatchObject(expectedDecision(true));
@@ -314,16 +314,16 @@ describe('namespace lifecycle', () => {
     cluster.writeAsAdmin(createNamespace('a'));
     const next = cluster.connect({ namespace: 'a' });
     next.sendQuery({ type: 'departures', service: 'web', id: '' });
-    next.sendQuery({ type: 'left', find: '' });
+    next.sendQuery({ type: 'findDepartures', find: '' });
     next.sendQuery({ type: 'audit', before: 0 as never, limit: 0, withValues: true });
     next.sendQuery({ type: 'rules' });
     next.watch('/', 1);
     cluster.solo.turn();
     expect(next.deliveries).toMatchObject([
-      { answer: { departures: [] } },
-      { answer: { departures: [] } },
-      { answer: { entries: [] } },
-      { answer: { rules: [] } },
+      { result: { departures: [] } },
+      { result: { departures: [] } },
+      { result: { entries: [] } },
+      { result: { rules: [] } },
       { outcome: { type: 'done' } },
       { type: 'snapshot', nodes: [], resync: true },
     ]);
@@ -356,7 +356,7 @@ describe('namespace lifecycle', () => {
       { action: 'overrideExpired', subject: 'web/1', actor: 'ann' },
       { action: 'drain' },
     ];
-    expect(client.deliveries).toMatchObject([{ answer: { entries: expectedEntries } }]);
+    expect(client.deliveries).toMatchObject([{ result: { entries: expectedEntries } }]);
     solo.core.tree.checkTree();
   });
 
@@ -368,7 +368,7 @@ describe('namespace lifecycle', () => {
     client.sendQuery({ type: 'namespaces' });
     cluster.solo.turn();
     expect(client.deliveries).toMatchObject([
-      { answer: { namespaces: [{ name: '' }, { name: 'a', nodes: 0 }, { name: 'b' }] } },
+      { result: { namespaces: [{ name: '' }, { name: 'a', nodes: 0 }, { name: 'b' }] } },
     ]);
   });
 });

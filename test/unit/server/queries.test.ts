@@ -44,7 +44,7 @@ const anonymousContext = {
   },
   routing: { weights: () => undefined },
   healthOf: () => makeServiceHealth(),
-  gate: createAllowAllAuthorizer(),
+  authorizer: createAllowAllAuthorizer(),
 };
 
 function setUp() {
@@ -127,11 +127,11 @@ describe('batched reads', () => {
       { type: 'stat', path: '/none' },
       { type: 'names', path: '/none' },
     ] as const;
-    const { answers, isTooLarge } = runQuery<'several'>({ type: 'several', queries });
-    expect(answers).toEqual(queries.map((query) => runQuery(query)));
+    const { results, isTooLarge } = runQuery<'batch'>({ type: 'batch', queries });
+    expect(results).toEqual(queries.map((query) => runQuery(query)));
     const stat = { childCount: 2, dataLength: 3 };
-    const [, names, , absent] = answers as readonly Extract<QueryResult, { type: 'names' }>[];
-    expect(answers).toMatchObject([{ node: { stat } }, { stat }, {}, { stat: undefined }]);
+    const [, names, , absent] = results as readonly Extract<QueryResult, { type: 'names' }>[];
+    expect(results).toMatchObject([{ node: { stat } }, { stat }, {}, { stat: undefined }]);
     expect([nameListToArray(names!.names), nameListToArray(absent!.names)]).toEqual([
       ['x', 'y'],
       [],
@@ -143,15 +143,15 @@ describe('batched reads', () => {
     const { driver, runQuery } = setUp();
     driver.apply(create('/a', { data: new Uint8Array(NODE_DATA_BYTES_MAX / 2) }));
     const get = { type: 'get', path: '/a' } as const;
-    expect(runQuery({ type: 'several', queries: [get] })).toMatchObject({ answers: [{}] });
+    expect(runQuery({ type: 'batch', queries: [get] })).toMatchObject({ results: [{}] });
     const count = UNPAGED_RESPONSE_BYTES_MAX / (NODE_DATA_BYTES_MAX / 2) + 1;
     const oversized = runQuery({
-      type: 'several',
+      type: 'batch',
       queries: Array.from({ length: count }, () => get),
     });
-    expect(oversized).toEqual({ type: 'several', answers: [], isTooLarge: true });
+    expect(oversized).toEqual({ type: 'batch', results: [], isTooLarge: true });
     const stats = Array.from({ length: 100 }, () => ({ type: 'stat', path: '/a' }) as const);
-    expect(runQuery<'several'>({ type: 'several', queries: stats }).answers).toHaveLength(100);
+    expect(runQuery<'batch'>({ type: 'batch', queries: stats }).results).toHaveLength(100);
   });
 
   it('a batched read with too many queries is rejected with TOO_LARGE', () => {
@@ -167,11 +167,11 @@ describe('batched reads', () => {
       { length: POINT_READS_MAX },
       () => ({ type: 'stat', path: '/' }) as const,
     );
-    client.submit({ ...request, id: 1, query: { type: 'several', queries } });
+    client.submit({ ...request, id: 1, query: { type: 'batch', queries } });
     client.submit({
       ...request,
       id: 2,
-      query: { type: 'several', queries: [...queries, queries[0]!] },
+      query: { type: 'batch', queries: [...queries, queries[0]!] },
     });
     solo.turn();
     expect(client.takeDeliveries()).toEqual(['1 absent', '2 TOO_LARGE']);

@@ -34,7 +34,7 @@ class Fixture {
       watches,
       counts,
       healthOf: () => makeServiceHealth(),
-      gate: createAllowAllAuthorizer(),
+      authorizer: createAllowAllAuthorizer(),
       ...eventLoop,
     });
   }

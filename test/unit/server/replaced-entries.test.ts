@@ -57,12 +57,12 @@ async function startFollower(schedule: (operation: unknown, complete: () => void
   const initialMembers = { voters, learners: [] };
   await storage.writeIdentity({
     memberId: SELF,
-    history: clusterEpoch,
-    founders: initialMembers,
+    clusterEpoch,
+    initialConfiguration: initialMembers,
     boot: 1,
   });
   const network = new MemoryNetwork({ schedule: () => {}, policy: RELIABLE_POLICY });
-  const transport = network.join({ self: VOTER, history: clusterEpoch });
+  const transport = network.join({ self: VOTER, clusterEpoch });
   const acknowledged: MemberId[] = [];
   transport.send = (to, messages) => {
     for (const sent of messages)
@@ -72,7 +72,7 @@ async function startFollower(schedule: (operation: unknown, complete: () => void
   const { member } = await assembleMember({
     self: SELF,
     boot: 1,
-    history: clusterEpoch,
+    clusterEpoch,
     storage,
     transport,
     clock,

@@ -65,7 +65,7 @@ describe('the order of responses and events', () => {
     expect(received.filter((type) => type === 'snapshot').length).toBeGreaterThan(2);
     const lastSnapshotIndex = reader.deliveries.findLastIndex(({ type }) => type === 'snapshot');
     const responseIndex = reader.deliveries.findIndex(
-      (delivery) => delivery.type === 'answer' && delivery.id === readId,
+      (delivery) => delivery.type === 'queryResult' && delivery.id === readId,
     );
     expect(responseIndex).toBeGreaterThan(lastSnapshotIndex);
   });
@@ -146,7 +146,7 @@ describe('the order of responses and events', () => {
       counts,
       routing,
       healthOf: () => makeServiceHealth(),
-      gate: createAllowAllAuthorizer(),
+      authorizer: createAllowAllAuthorizer(),
       ...schedulingDeps,
     });
     const base = { type: 'watch', timeoutMs: 0, watch: 1, path: '/a', scope: 'children' } as const;
@@ -178,6 +178,6 @@ describe('the order of responses and events', () => {
     expect(firstBatchSize).toBeGreaterThan(0);
     expect(firstBatchSize).toBeLessThan(5);
     solo.advance(900);
-    expect(reader.deliveries.filter(({ type }) => type === 'answer')).toHaveLength(50);
+    expect(reader.deliveries.filter(({ type }) => type === 'queryResult')).toHaveLength(50);
   });
 });

@@ -43,8 +43,8 @@ describe('access rules in enforce mode', () => {
     const requestIds = [ann.read('/a'), ann.read('/b'), ann.write(set('/a', 'x'))];
     solo.turn();
     expect(ann.deliveries).toMatchObject([
-      { id: requestIds[0], answer: { type: 'node' } },
-      { id: requestIds[1], answer: { type: 'denied', what: mentioning('cert:ann', 'read /b') } },
+      { id: requestIds[0], result: { type: 'node' } },
+      { id: requestIds[1], result: { type: 'denied', subject: mentioning('cert:ann', 'read /b') } },
       {
         id: requestIds[2],
         outcome: { code: 'DENIED', detail: mentioning('cert:ann', 'write /a') },
@@ -76,7 +76,7 @@ describe('access rules in enforce mode', () => {
     });
     solo.advance(200);
     const takeDisconnects = () =>
-      [ann!, unauthorized!].map((client) => client.takeDeliveries().includes('dismissed'));
+      [ann!, unauthorized!].map((client) => client.takeDeliveries().includes('evicted'));
     takeDisconnects();
     rule('', mode('enforce'));
     solo.advance(200);
@@ -98,12 +98,12 @@ it('in report mode requests without permission succeed and the missing permissio
   expect(solo.denials).toEqual([
     {
       identities: ['cert:ann'],
-      why: 'cert:ann does not have the permission "read /b"',
+      reason: 'cert:ann does not have the permission "read /b"',
       isRefused: false,
     },
     {
       identities: ['cert:ann'],
-      why: 'cert:ann does not have the permission "write /a"',
+      reason: 'cert:ann does not have the permission "write /a"',
       isRefused: false,
     },
   ]);
@@ -117,11 +117,11 @@ it('switching to report mode reports an existing watch that lacks permission, wi
   unauthorized.takeDeliveries();
   rule('', mode('report'));
   solo.advance(200);
-  expect(unauthorized.takeDeliveries()).not.toContain('dismissed');
+  expect(unauthorized.takeDeliveries()).not.toContain('evicted');
   expect(solo.denials).toEqual([
     {
       identities: ['ip:10.0.0.1'],
-      why: 'ip:10.0.0.1 does not have the permission "read /a"',
+      reason: 'ip:10.0.0.1 does not have the permission "read /a"',
       isRefused: false,
     },
   ]);

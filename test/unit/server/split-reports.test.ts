@@ -39,7 +39,7 @@ function createMemberWithRules(rules: Readonly<Record<string, Rule>>) {
   });
   const calls = new CallStatsStore({
     state,
-    gate: authorizer,
+    authorizer,
     clock: { nowMs: () => 0, wallMs: () => 0 },
   });
   const times = new CallTimes();
@@ -61,7 +61,7 @@ test('a call report from an identity with only `read` is ignored, and the denial
   expect(member.read()).toMatchObject({ services: [], reports: [], deniedReports: 1 });
   expect(member.calls.recent('web').requests).toBe(0);
   expect(member.denials).toMatchObject([
-    { why: mentioning('cert:reader', 'report web'), isRefused: true },
+    { reason: mentioning('cert:reader', 'report web'), isRefused: true },
   ]);
   expect(mergeCallPages([member.read(), member.read()]).deniedReports).toBe(2);
 });

@@ -115,9 +115,9 @@ export function formatDelivery(delivery: Delivery): string {
     }
     case 'failure':
       return `${delivery.id} ${delivery.code}`;
-    case 'answer': {
-      const { answer } = delivery;
-      const exists = answer.type === 'node' && answer.node !== undefined;
+    case 'queryResult': {
+      const { result } = delivery;
+      const exists = result.type === 'node' && result.node !== undefined;
       return `${delivery.id} ${exists ? 'there' : 'absent'}`;
     }
     case 'events':

@@ -120,7 +120,7 @@ describe('role assignment', () => {
     const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 0 };
     const driver = createEnforcingDriver({ ci: token });
     expect(driver.executeAs('token:ci', create('/x'))).toBe('created');
-    driver.execute({ kind: 'removeRule', what: 'token', name: 'ci', ...AUDIT_INFO });
+    driver.execute({ kind: 'removeRule', ruleKind: 'token', name: 'ci', ...AUDIT_INFO });
     expect(driver.executeAs('token:ci', create('/y'))).toBe('DENIED');
   });
 
@@ -130,7 +130,7 @@ describe('role assignment', () => {
     driver.execute(setRule('token:ci', roleBinding('caller')));
     expect(driver.executeAs('token:ci', create('/x'))).toBe('DENIED');
     expect(driver.tree.rbac.token('ci')).toEqual({ ...token, roles: ['caller'] });
-    driver.execute({ kind: 'removeRule', what: 'holder', name: 'token:ci', ...AUDIT_INFO });
+    driver.execute({ kind: 'removeRule', ruleKind: 'holder', name: 'token:ci', ...AUDIT_INFO });
     expect(driver.tree.rbac.token('ci')).toBeUndefined();
     const outcome = driver.execute(setRule('token:ci', roleBinding('caller')));
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
@@ -171,7 +171,7 @@ it("a client with a JWT has its roles only while the JWT's issuer is trusted", (
   driver.execute(setRule('k8s', { kind: 'issuer', issuer, audience: 'rollcall', keys: '' }));
   expect(driver.executeAs(jwt, create('/x'))).toBe('created');
   expect(driver.executeAs(jwt.replace('prod', 'test'), create('/y'))).toBe('DENIED');
-  driver.execute({ kind: 'removeRule', what: 'issuer', name: 'k8s', ...AUDIT_INFO });
+  driver.execute({ kind: 'removeRule', ruleKind: 'issuer', name: 'k8s', ...AUDIT_INFO });
   expect(driver.executeAs(jwt, create('/y'))).toBe('DENIED');
 });
 
@@ -352,7 +352,12 @@ describe('lockout protection', () => {
 
   it('the last admin cannot be removed or demoted until the mode is open again', () => {
     const driver = createEnforcingDriver();
-    const removal = { kind: 'removeRule', what: 'holder', name: ROOT_USER, ...AUDIT_INFO } as const;
+    const removal = {
+      kind: 'removeRule',
+      ruleKind: 'holder',
+      name: ROOT_USER,
+      ...AUDIT_INFO,
+    } as const;
     expect(driver.executeForCode(removal)).toBe('INVALID_ARGUMENT');
     expect(driver.executeForCode(setRule(ROOT_USER, roleBinding('caller')))).toBe(
       'INVALID_ARGUMENT',

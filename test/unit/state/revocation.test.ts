@@ -51,7 +51,7 @@ describe('a change of access rules', () => {
 
   it('a client that loses all its roles has its session ended', () => {
     const { driver, session, review } = registerAs();
-    driver.execute({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO });
+    driver.execute({ kind: 'removeRule', ruleKind: 'holder', name: 'cert:web', ...AUDIT_INFO });
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
     expect(driver.tree.session(session)).toBeUndefined();
   });
@@ -92,10 +92,10 @@ describe('a change of access rules', () => {
     expect(preview(demoteToCaller('cert:web'))).toEqual(loss);
     expect(preview(setRule('web', { kind: 'role', grants: ['read web'] }))).toEqual(loss);
     expect(
-      preview({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO }),
+      preview({ kind: 'removeRule', ruleKind: 'holder', name: 'cert:web', ...AUDIT_INFO }),
     ).toEqual(loss);
     expect(
-      preview({ kind: 'removeRule', what: 'holder', name: 'digest:web:x', ...AUDIT_INFO }),
+      preview({ kind: 'removeRule', ruleKind: 'holder', name: 'digest:web:x', ...AUDIT_INFO }),
     ).toEqual([]);
     expect(preview(setRule('cert:web', roleBinding('service')))).toEqual([]);
     driver.execute(setRule('', { kind: 'mode', mode: 'open' }));

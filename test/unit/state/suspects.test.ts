@@ -387,7 +387,8 @@ describe('an instance that was registered with a token', () => {
   describe.each<[string, (driver: Driver) => unknown]>([
     [
       'was revoked',
-      (driver) => driver.execute({ kind: 'removeRule', what: 'token', name: 'web', ...AUDIT_INFO }),
+      (driver) =>
+        driver.execute({ kind: 'removeRule', ruleKind: 'token', name: 'web', ...AUDIT_INFO }),
     ],
     ['has expired', (driver) => (driver.time += LIFETIME_MS)],
     [

@@ -20,8 +20,8 @@ import {
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
-  history: initialEpoch(asClusterId('c'.repeat(32))),
-  founders: INITIAL_MEMBERS,
+  clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
+  initialConfiguration: INITIAL_MEMBERS,
   version: 10,
   boot: 1,
 };
@@ -30,8 +30,8 @@ describe('the member identity file', () => {
   it('the member identity is undefined on an empty disk, and reads back as written', async () => {
     const disk = new MemoryDisk();
     expect(await readIdentity(disk)).toBe(undefined);
-    await writeIdentity(disk, { ...IDENTITY, history: undefined });
-    expect(await readIdentity(disk)).toEqual({ ...IDENTITY, history: undefined });
+    await writeIdentity(disk, { ...IDENTITY, clusterEpoch: undefined });
+    expect(await readIdentity(disk)).toEqual({ ...IDENTITY, clusterEpoch: undefined });
     await writeIdentity(disk, IDENTITY);
     disk.crash({ below: () => 1 });
     expect(await readIdentity(disk)).toEqual(IDENTITY);

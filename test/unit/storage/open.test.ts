@@ -22,8 +22,8 @@ import {
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
-  history: initialEpoch(asClusterId('c'.repeat(32))),
-  founders: INITIAL_MEMBERS,
+  clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
+  initialConfiguration: INITIAL_MEMBERS,
   version: 10,
   boot: 1,
 };
@@ -43,7 +43,7 @@ describe('storage', () => {
     const random = createRandom(1);
     const empty = await openMemoryStorage({ ...machine, random });
     expect(empty.identity).toBe(undefined);
-    await empty.writeIdentity({ ...IDENTITY, history: undefined });
+    await empty.writeIdentity({ ...IDENTITY, clusterEpoch: undefined });
     await empty.writeIdentity(IDENTITY);
     await empty.close();
     for (const boot of [2, 3]) {

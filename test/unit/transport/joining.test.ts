@@ -22,11 +22,11 @@ test.each([
     const codes: unknown[] = [];
     const handler = new Recorder();
     handler.changeMembers = () => void codes.push('asked');
-    const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, mark: '' };
+    const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, nonce: '' };
     const context = {
       from: '127.0.0.1:1',
       authMethod: undefined,
-      history: initialEpoch(CLUSTER),
+      clusterEpoch: initialEpoch(CLUSTER),
       handler,
     };
     handleJoinRequest(request, context, (error) => codes.push(error?.code));
@@ -47,10 +47,10 @@ test.each([
     const context = {
       from: '::ffff:10.0.0.2:4000',
       authMethod,
-      history: initialEpoch(CLUSTER),
+      clusterEpoch: initialEpoch(CLUSTER),
       handler,
     };
-    handleJoinRequest({ ...joiner, generation: 1, mark: '' }, context, () => {});
+    handleJoinRequest({ ...joiner, generation: 1, nonce: '' }, context, () => {});
     expect(requests).toMatchObject([{ action: 'join', by: { actor: expectedActor } }]);
     expect((requests[0] as { by?: { reason: string } }).by?.reason).toMatchSnapshot();
   },
@@ -66,13 +66,13 @@ test.each([
 ])(
   'a join request from %s that advertises %s is rejected as unreachable: %s',
   (from, peerAddress, isRefused) => {
-    const history = initialEpoch(CLUSTER);
+    const clusterEpoch = initialEpoch(CLUSTER);
     const errorMessages: string[] = [];
     const handler = new Recorder();
     const joiner = { name: 'r2', memberId: 'r2', peerAddress, clusterId: CLUSTER };
     handleJoinRequest(
-      { ...joiner, generation: 1, mark: '' },
-      { from, authMethod: undefined, history, handler },
+      { ...joiner, generation: 1, nonce: '' },
+      { from, authMethod: undefined, clusterEpoch, handler },
       (error) => {
         expect(error).toMatchObject({ code: status.INVALID_ARGUMENT });
         errorMessages.push(String(error?.details));

@@ -69,7 +69,7 @@ function createNetwork(policy: NetworkPolicy) {
   const network = new MemoryNetwork({ schedule: time.schedule, policy });
   const start = (name: string): Endpoint => {
     const self = { id: memberId(name), name };
-    const transport = network.join({ self, history: initialEpoch(CLUSTER) });
+    const transport = network.join({ self, clusterEpoch: initialEpoch(CLUSTER) });
     const recorder = new Recorder();
     transport.setPeers(
       ['a', 'b'].map((peer) => ({ id: memberId(peer), name: peer, peerAddress: `${peer}:1` })),

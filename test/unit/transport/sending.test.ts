@@ -233,7 +233,7 @@ describe('peer link reader', () => {
   });
 
   it('the link reader never throws on arbitrary bytes', () => {
-    const kinds = fc.constantFrom('messages', 'piece', 'lastPiece', 'taken', 'end', 'hello');
+    const kinds = fc.constantFrom('messages', 'fragment', 'lastFragment', 'ack', 'end', 'hello');
     const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })));
     fc.assert(
       fc.property(frames, fc.uint8Array({ maxLength: 60 }), (sent, rest) => {

@@ -50,7 +50,7 @@ export interface ConnectionOptions extends CallOptions {
   readonly timeoutMs: number;
   /** The budget for open calls, shared by all connections to this member. */
   readonly calls: SharedBudget;
-  readonly unread: SharedBudget;
+  readonly sendBufferBudget: SharedBudget;
   /** Returns whether a client with only these identities has no role on this cluster. */
   isUnauthorized(caller: {
     getPeer(): string;
@@ -113,7 +113,7 @@ export class Connection implements CallConnection {
    * The fair queue in which this connection's calls wait, and how many are waiting. The queue
    * changes only while empty, so that calls keep their order when the client becomes authorized.
    */
-  readonly #queueState = { holder: '', calls: 0 };
+  readonly #queueState = { quotaKey: '', calls: 0 };
   readonly #retainConnection: Caller['keep'];
 
   constructor(
@@ -128,7 +128,7 @@ export class Connection implements CallConnection {
     this.#quotaKey = quotaKey([`ip:${remoteAddress}`]);
     this.#retainConnection = keep;
     this.options = options;
-    const sendBudget = getSendBudget(this, options.unread);
+    const sendBudget = getSendBudget(this, options.sendBufferBudget);
     this.#shared = shared;
     this.#session = session;
     this.#socket = socket;
@@ -191,8 +191,8 @@ export class Connection implements CallConnection {
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
     const { routes, scheduler, unauthorizedUsage } = this.#shared;
-    if (this.#queueState.calls++ === 0) this.#queueState.holder = this.#quotaKey;
-    scheduler.add(this.#queueState.holder, () => {
+    if (this.#queueState.calls++ === 0) this.#queueState.quotaKey = this.#quotaKey;
+    scheduler.add(this.#queueState.quotaKey, () => {
       this.#queueState.calls--;
       // The client cancelled the call while it was queued, so its 'close' event would never be
       // observed.
@@ -247,7 +247,7 @@ export class Connection implements CallConnection {
    */
   #checkActivity(): void {
     // The member's total send buffer is exhausted, so evict clients that read almost nothing.
-    if (this.#isSlowClient() && this.options.unread.share === 0) return this.abort();
+    if (this.#isSlowClient() && this.options.sendBufferBudget.share === 0) return this.abort();
     const { bytesRead } = this.#socket;
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;

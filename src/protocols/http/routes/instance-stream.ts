@@ -142,7 +142,7 @@ class InstanceEventEncoder {
   /** Returns whether the client has seen a revision that this member has not applied yet. */
   isClientAhead({ clusterEpoch, revision, lastChangeRevision }: ServiceState): boolean {
     return (
-      this.#lastEventId?.history === clusterEpoch &&
+      this.#lastEventId?.clusterEpoch === clusterEpoch &&
       this.#lastEventId.revision > Math.max(revision, lastChangeRevision)
     );
   }
@@ -164,7 +164,7 @@ class InstanceEventEncoder {
     this.#settings = settings;
     const { version, revision } = settings;
     const message = toSettingsMessage(settings, { version, revision });
-    const id = { history: clusterEpoch, revision: lastChangeRevision };
+    const id = { clusterEpoch, revision: lastChangeRevision };
     yield formatSseEvent('settings', JSON.stringify(toJson('ServiceSettings', message)), id);
   }
 
@@ -174,7 +174,7 @@ class InstanceEventEncoder {
    */
   #getMissedChanges(serviceState: ServiceState): readonly InstanceChange[] | undefined {
     if (this.#lastSent !== undefined) return serviceState.since(this.#lastSent.lastChangeRevision);
-    if (this.#filter !== undefined || this.#lastEventId?.history !== serviceState.clusterEpoch)
+    if (this.#filter !== undefined || this.#lastEventId?.clusterEpoch !== serviceState.clusterEpoch)
       return undefined;
     const { revision } = this.#lastEventId;
     // The weights that the client has from an earlier stream are unknown.
@@ -213,16 +213,19 @@ class InstanceEventEncoder {
   *#snapshot(serviceState: ServiceState): Generator<string> {
     const { lastChangeRevision: revision, clusterEpoch } = serviceState;
     const isFirst = this.#lastSent === undefined;
-    const marked = !isFirst || this.#lastEventId !== undefined;
-    const epochChanged = isFirst && marked && this.#lastEventId?.history !== clusterEpoch;
+    const resync = !isFirst || this.#lastEventId !== undefined;
+    const epochChanged = isFirst && resync && this.#lastEventId?.clusterEpoch !== clusterEpoch;
     const view = effectiveView(serviceState, this.#filter, this.#view);
     this.#recordClientView(serviceState, view);
     yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
     yield* serializeInstances(view.instances);
-    yield `],"revision":${revision},"resync":${marked},"epochChanged":${epochChanged}}\n\n`;
+    yield `],"revision":${revision},"resync":${resync},"epochChanged":${epochChanged}}\n\n`;
   }
 
-  *#changes(changes: readonly InstanceChange[], history: string): Generator<string | EncodedText> {
+  *#changes(
+    changes: readonly InstanceChange[],
+    clusterEpoch: string,
+  ): Generator<string | EncodedText> {
     for (let from = 0; from < changes.length; ) {
       const { revision } = changes[from]!;
       const next = changes.findIndex((change, i) => i > from && change.revision !== revision);
@@ -230,8 +233,8 @@ class InstanceEventEncoder {
       const group = changes.slice(from, end);
       const text =
         this.#filter === undefined
-          ? encodeUnfiltered(group, history)
-          : formatChangesEvent(this.#filterChanges(group, this.#filter), history);
+          ? encodeUnfiltered(group, clusterEpoch)
+          : formatChangesEvent(this.#filterChanges(group, this.#filter), clusterEpoch);
       if (text !== undefined) yield text;
       from = end;
     }
@@ -262,12 +265,12 @@ class InstanceEventEncoder {
 
 function encodeUnfiltered(
   changes: readonly InstanceChange[],
-  history: string,
+  clusterEpoch: string,
 ): EncodedText | undefined {
   const [first] = changes;
   const cached = unfilteredCache.get(first!);
   if (cached !== undefined) return cached;
-  const text = formatChangesEvent(changes, history);
+  const text = formatChangesEvent(changes, clusterEpoch);
   if (text === undefined) return undefined;
   const encoded = encodeText(text);
   unfilteredCache.set(first!, encoded);
@@ -276,14 +279,14 @@ function encodeUnfiltered(
 
 function formatChangesEvent(
   changes: readonly InstanceChange[],
-  history: string,
+  clusterEpoch: string,
 ): string | undefined {
   const [first] = changes;
   if (first === undefined) return undefined;
   const { revision } = first;
   const changeList = changes.map(serializeChange).join(',');
   const data = `{"revision":${revision},"changes":[${changeList}]}`;
-  return formatSseEvent('changes', data, { history, revision });
+  return formatSseEvent('changes', data, { clusterEpoch, revision });
 }
 
 function serializeChange(change: InstanceChange): string {

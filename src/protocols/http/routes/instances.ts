@@ -158,7 +158,7 @@ export async function removeInstance(
   }
   if (address !== '' || port !== 0)
     throw invalidArgument(
-      'with reason, the instance is deregistered whoever registered it: remove either address and port, or reason',
+      'with reason, the instance is deregistered regardless of its owner: remove either address and port, or reason',
     );
   const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, actor });
   const response = await withRequestClient(c, deps, (localClient) =>

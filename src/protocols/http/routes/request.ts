@@ -105,7 +105,7 @@ export function readBodyBytes(c: Request, bytesMax: number): Promise<Buffer> {
  * The precondition of a write: the revision from an ETag, `none` (the node must not exist), `there`
  * (it must exist, at any revision), or `any` (no condition).
  */
-export type WriteCondition = number | 'any' | 'there' | 'none';
+export type WriteCondition = number | 'any' | 'exists' | 'none';
 
 const ETAG_PATTERN = /^"(\d{1,15})"$/;
 
@@ -120,7 +120,7 @@ export function parseWriteCondition(c: Request): WriteCondition {
   if (noneMatch === '*') return 'none';
   if (noneMatch !== undefined) throw invalidArgument('if-none-match must be * on a write request');
   if (match === undefined) return 'any';
-  if (match === '*') return 'there';
+  if (match === '*') return 'exists';
   const [, number] = ETAG_PATTERN.exec(match) ?? [];
   if (number === undefined)
     throw invalidArgument('if-match must be * or the etag of a previous read, such as "1234"');

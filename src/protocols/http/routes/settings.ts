@@ -36,7 +36,7 @@ export async function writeSettings(
   query: RequestParams,
 ): Promise<Response> {
   const condition = parseWriteCondition(c);
-  if (condition === 'none' || condition === 'there')
+  if (condition === 'none' || condition === 'exists')
     throw invalidArgument('settings always exist: send if-match with the etag of a previous read');
   const { version: _, revision, ...settings } = await readJsonBody(c);
   const { actor = getDefaultActor(c, deps), reason = '' } = query;

@@ -8,13 +8,13 @@ import { invalidArgument } from '../../../model/errors.js';
 import type { Request } from './request.js';
 
 export interface EventId {
-  readonly history: string;
+  readonly clusterEpoch: string;
   readonly revision: number;
 }
 
 /** Formats one server-sent event. `data` must be JSON without line breaks. */
 export function formatSseEvent(event: string, data: string, id?: EventId): string {
-  const idLine = id === undefined ? '' : `id: ${id.history}:${id.revision}\n`;
+  const idLine = id === undefined ? '' : `id: ${id.clusterEpoch}:${id.revision}\n`;
   return `${idLine}event: ${event}\ndata: ${data}\n\n`;
 }
 
@@ -24,10 +24,10 @@ const EVENT_ID_PATTERN = /^(.+):(\d{1,15})$/;
 export function parseLastEventId(c: Request): EventId | undefined {
   const id = c.req.header('last-event-id') ?? '';
   if (id === '') return undefined;
-  const [, history = '', revision] = EVENT_ID_PATTERN.exec(id) ?? [];
-  if (parseEpochToken(history) === undefined)
+  const [, clusterEpoch = '', revision] = EVENT_ID_PATTERN.exec(id) ?? [];
+  if (parseEpochToken(clusterEpoch) === undefined)
     throw invalidArgument('last-event-id must be the id of an event of this stream');
-  return { history, revision: Number(revision) };
+  return { clusterEpoch, revision: Number(revision) };
 }
 
 /**

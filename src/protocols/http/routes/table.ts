@@ -17,11 +17,11 @@ import {
   removeInstance,
 } from './instances.js';
 import { LOCKS_SCHEMA, listLocks } from './locks.js';
+import { deleteValue, readValue, writeValue } from './nodes.js';
 import { listTargets, TARGETS_SCHEMA } from './prometheus.js';
 import { type RequestParams, readDuration } from './request.js';
 import { memberRoute, operationRoute, type Route, type RouteDeps } from './route.js';
 import { readSettings, writeSettings } from './settings.js';
-import { deleteValue, readValue, writeValue } from './values.js';
 
 const stringParam = (description: string): JsonSchema => ({ type: 'string', description });
 const booleanParam = (description: string): JsonSchema => ({ type: 'boolean', description });

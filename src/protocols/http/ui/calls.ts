@@ -22,7 +22,7 @@ export interface RecentCallStats {
   readonly all: CallStatsSummary | undefined;
   readonly byName: ReadonlyMap<string, CallStatsSummary>;
   /** The members that did not return their call statistics. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
 }
 
 /**
@@ -35,7 +35,7 @@ export function getRecentCallStats(source: ViewDataSource, service = ''): Promis
       [1, 2].map(async (minutes) => {
         const response = await source.queryLocalMember('Calls', { service, minutes });
         const rows = (service === '' ? response?.services : response?.instances) ?? [];
-        return { rows, silent: response?.unreachableMembers ?? [] };
+        return { rows, unreachableMembers: response?.unreachableMembers ?? [] };
       }),
     );
     // Limit the window to the uptime, since a cluster that has just started has no earlier calls.
@@ -62,7 +62,7 @@ export function getRecentCallStats(source: ViewDataSource, service = ''): Promis
     return {
       all: requests === 0 ? undefined : toCallStats(sum, longestWindowMs),
       byName,
-      silent: lastTwoMinutes!.silent,
+      unreachableMembers: lastTwoMinutes!.unreachableMembers,
     };
   });
 }
@@ -128,7 +128,7 @@ async function checkLatency(
   if (!isSlow(calls, sortedP99s[sortedP99s.length >> 1] ?? 0)) return [];
   const text = `One in a hundred calls to ${service} takes ${describeLatency(calls.p99Ms)} or more`;
   const since = findBadStreakStart(minutes, ({ p99Ms }) => p99Ms > SLOW_MS);
-  return [{ level: 'broken', word: 'SLOW', text, since: since ?? source.time, ...link }];
+  return [{ level: 'broken', label: 'SLOW', text, since: since ?? source.time, ...link }];
 }
 
 /** Returns the start time of the most recent unbroken run of bad minutes. */

@@ -12,7 +12,7 @@ import {
   type RequestOf,
   type ResponseOf,
 } from '../../../api/member-fanout.js';
-import { createMemberNameLookup, expectAnswer } from '../../../api/operation.js';
+import { createMemberNameLookup, expectQueryResult } from '../../../api/operation.js';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
@@ -71,7 +71,7 @@ export class ViewDataSource {
   /** Reads the member's local state. Rejects with DENIED if the user may not see it. */
   async read<Type extends QueryResult['type']>(query: Query, type: Type): Promise<Known<Type>> {
     const request = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
-    return expectAnswer(await this.#localClient.send(request), type);
+    return expectQueryResult(await this.#localClient.send(request), type);
   }
 
   /** Like `read`, but returns undefined if the user may not see the result. */
@@ -129,10 +129,14 @@ export class ViewDataSource {
     const { principal } = this.viewer;
     return this.cached(`${name} ${JSON.stringify(request)}`, async () => {
       const options = { principal, timeoutMs: MEMBER_TIMEOUT_MS };
-      const { responses, silent } = await fanOutToMembers(this.service, { name, request }, options);
+      const { responses, unreachableMembers } = await fanOutToMembers(
+        this.service,
+        { name, request },
+        options,
+      );
       return {
         responses: responses.map((response) => toPlainMessage(response as object) as never),
-        silent,
+        unreachableMembers,
       };
     });
   }

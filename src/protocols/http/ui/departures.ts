@@ -31,7 +31,7 @@ export async function listDepartures(
 export function toDepartureRow(
   source: ViewDataSource,
   departure: Departure,
-  isBack: boolean,
+  hasReturned: boolean,
 ): DepartedInstanceRow {
   const { id, address, port, time, reason, actor, timeoutMs, member } = departure;
   const details = {
@@ -40,7 +40,7 @@ export function toDepartureRow(
     member: source.nameOfMember(member),
   };
   const text = `${asSentence(describeReason(details))} ${asSentence(getDepartureHint(details))}`;
-  return { id, address, port, time, reason, text, who: actor, isBack };
+  return { id, address, port, time, reason, text, actor, hasReturned };
 }
 
 export const RECENT_WINDOW_MS = 15 * 60_000;

@@ -22,7 +22,7 @@ export interface RecentEvents {
   /** The time since which every responding member has a complete record. */
   readonly seenSince: number;
   /** The members that did not respond. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
   /** A sentence on what the user may not see, or empty if nothing is hidden. */
   readonly hiddenNotice: string;
 }
@@ -52,7 +52,7 @@ export async function getEventsSince(source: ViewDataSource, since: number): Pro
     // would appear to be gone.
     events: events.reverse().sort((a, b) => getLastOccurrence(b) - getLastOccurrence(a)),
     seenSince: Math.max(0, ...members.map((response) => response.since)),
-    silent: local === undefined ? [] : others.silent,
+    unreachableMembers: local === undefined ? [] : others.unreachableMembers,
     hiddenNotice: hasAll ? '' : HIDDEN_EVENTS_NOTICE,
   };
 }
@@ -89,9 +89,9 @@ export function getLastOccurrence(event: TimelineEvent): number {
 export function toEventRow(event: TimelineEvent): EventRow {
   const time = getLastOccurrence(event);
   const kind = getEventKind(event);
-  const [who, why] = event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
+  const [actor, reason] = event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
   const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
-  return { id: getEventKey(event), time, kind, text, who, why, place: getEventRoute(event) };
+  return { id: getEventKey(event), time, kind, text, actor, reason, route: getEventRoute(event) };
 }
 
 function getEventKey(event: TimelineEvent): string {
@@ -117,7 +117,7 @@ function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
   const services = event.commonAttributes.filter(({ name }) => name === 'service');
   const isSingleService = services.length === 1 && services[0]!.count === event.sample;
-  const tab = event.type === 'joined' ? '' : '?tab=left';
+  const tab = event.type === 'joined' ? '' : '?tab=departures';
   return isSingleService ? `${toServiceRoute(services[0]!.value)}${tab}` : '';
 }
 
@@ -126,13 +126,13 @@ function getEventRoute(event: TimelineEvent): string {
  * metacharacters.
  */
 function toNodeRoute(path: string): string {
-  return `values${path.split('/').map(encodeURIComponent).join('/')}`;
+  return `tree${path.split('/').map(encodeURIComponent).join('/')}`;
 }
 
 const MEMBER_EVENT_TYPES: ReadonlySet<TimelineEvent['type']> = new Set(['leader', 'log', 'start']);
 
 const KIND_FILTERS: Readonly<Record<string, (event: TimelineEvent) => boolean>> = {
-  people: ({ type }) => type === 'audit',
+  audit: ({ type }) => type === 'audit',
   members: ({ type }) => MEMBER_EVENT_TYPES.has(type),
   instances: ({ type }) => type !== 'audit' && !MEMBER_EVENT_TYPES.has(type),
 };
@@ -149,12 +149,14 @@ export async function buildEventsView(
   const rows = recentEvents.events
     .filter((event) => getLastOccurrence(event) < before && isKind(event))
     .map(toEventRow)
-    .filter((row) => `${row.kind} ${row.text} ${row.who} ${row.why}`.toLowerCase().includes(text));
+    .filter((row) =>
+      `${row.kind} ${row.text} ${row.actor} ${row.reason}`.toLowerCase().includes(text),
+    );
   return {
-    happenings: rows.slice(0, UI_ROWS_MAX),
+    events: rows.slice(0, UI_ROWS_MAX),
     hasMore: rows.length > UI_ROWS_MAX,
-    silent: recentEvents.silent,
+    unreachableMembers: recentEvents.unreachableMembers,
     since: recentEvents.seenSince,
-    unseen: recentEvents.hiddenNotice,
+    accessNotice: recentEvents.hiddenNotice,
   };
 }

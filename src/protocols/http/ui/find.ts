@@ -11,15 +11,15 @@ import { toDepartureRow } from './departures.js';
 import { buildEventsView } from './events.js';
 import type { Query } from './query.js';
 import { buildServicesView } from './services.js';
-import { search } from './values.js';
+import { search } from './tree.js';
 
 export async function buildSearchView(
   source: ViewDataSource,
   { text = '' }: Query,
 ): Promise<Omit<SearchView, 'frame'>> {
   const find = text.trim();
-  if (find === '') return { services: [], instances: [], gone: [], values: [], happenings: [] };
-  const [services, instances, gone, values, events] = await Promise.all([
+  if (find === '') return { services: [], instances: [], departures: [], values: [], events: [] };
+  const [services, instances, departures, values, events] = await Promise.all([
     buildServicesView(source, { find }),
     searchInstances(source, find),
     searchDepartures(source, find),
@@ -29,9 +29,9 @@ export async function buildSearchView(
   return {
     services: services.rows.slice(0, UI_SEARCH_RESULTS_MAX),
     instances,
-    gone,
+    departures,
     values,
-    happenings: events.happenings.slice(0, UI_SEARCH_RESULTS_MAX),
+    events: events.events.slice(0, UI_SEARCH_RESULTS_MAX),
   };
 }
 
@@ -53,15 +53,18 @@ async function searchInstances(
 }
 
 /** Returns the latest matching departure of each instance that has not registered again. */
-async function searchDepartures(source: ViewDataSource, find: string): Promise<SearchView['gone']> {
-  const result = await source.readIfAllowed({ type: 'left', find }, 'departures');
+async function searchDepartures(
+  source: ViewDataSource,
+  find: string,
+): Promise<SearchView['departures']> {
+  const result = await source.readIfAllowed({ type: 'findDepartures', find }, 'departures');
   const seenKeys = new Set<string>();
   const latest = (result?.departures ?? []).filter(({ service, id }) => {
     const isNew = !seenKeys.has(`${service}/${id}`);
     seenKeys.add(`${service}/${id}`);
     return isNew;
   });
-  const gone = await Promise.all(
+  const departures = await Promise.all(
     latest.slice(0, UI_SEARCH_RESULTS_MAX).map(async (departure) => {
       const { service, id } = departure;
       const { instances } = await source.getServiceState(service);
@@ -69,7 +72,7 @@ async function searchDepartures(source: ViewDataSource, find: string): Promise<S
       return isBack ? [] : [{ ...toDepartureRow(source, departure, false), service }];
     }),
   );
-  return gone.flat();
+  return departures.flat();
 }
 
 async function searchNodes(source: ViewDataSource, find: string): Promise<readonly string[]> {

@@ -5,10 +5,10 @@
 
 import {
   type ClusterStatus,
+  describeCertificateExpiry,
   describeFailures,
   describeIssue,
   describeRole,
-  findCertificateIssue,
   findIssue,
   getApplyLag,
   isAbsent,
@@ -16,6 +16,7 @@ import {
   isFollowingLeader,
   isQuorumUnderreported,
   type MemberView,
+  toleratesFailure,
 } from '../../../format/member-health.js';
 import { describeSession } from '../../../format/names.js';
 import { asSentence } from '../../../format/sentence.js';
@@ -62,7 +63,7 @@ export function describeFailureTolerance(clusterStatus: ClusterStatus | undefine
   const isAlone = members.length === 1 && reference.hasQuorum;
   if (isAlone) return 'The cluster has one member: writes are unavailable while it is down.';
   const text = describeFailures(reference, members);
-  return asSentence(text.startsWith('survives') ? `the cluster ${text}` : text);
+  return asSentence(toleratesFailure(reference, members) ? `the cluster ${text}` : text);
 }
 
 /** Returns the time since which this member has had no leader, or 0 if it has one. */
@@ -76,21 +77,21 @@ export function getLeaderlessSince(source: ViewDataSource): number {
 const CLUSTER_LINK = { cause: 'cluster', causeText: 'View cluster' };
 
 /** Returns the problems of the cluster's members, most severe first. */
-export function findMemberProblems(
+export function findMemberIssues(
   source: ViewDataSource,
   { reference, members }: ClusterStatus,
 ): HealthIssue[] {
   const { isCorrupt } = source.service.status();
   const failureTolerance = describeFailures(reference, members);
-  const problems: HealthIssue[] = [];
+  const issues: HealthIssue[] = [];
   if (isCorrupt) {
     const text = "No requests are served: the members' states have diverged";
-    problems.push({ level: 'broken', word: 'CORRUPT', text, since: 0, ...CLUSTER_LINK });
+    issues.push({ level: 'broken', label: 'CORRUPT', text, since: 0, ...CLUSTER_LINK });
   }
   const since = getLeaderlessSince(source);
   if (since > 0) {
     const text = describeLeaderless(reference.name, members);
-    problems.push({ level: 'broken', word: 'NO LEADER', text, since, ...CLUSTER_LINK });
+    issues.push({ level: 'broken', label: 'NO LEADER', text, since, ...CLUSTER_LINK });
   }
   for (const row of members) {
     const { name } = row.member;
@@ -105,29 +106,24 @@ export function findMemberProblems(
     if (!isAbsent(row) && source.time - startedAt < CACHE_MAX_AGE_MS) continue;
     const isToleranceKnown = since === 0 && !isQuorumUnderreported(reference, members);
     const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;
-    problems.push({ level: 'risk', word: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
+    issues.push({ level: 'risk', label: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
   }
   const tokens = tokenWarning(reference);
   if (tokens !== undefined)
-    problems.push({
-      level: 'risk',
-      word: 'TOKEN',
-      text: tokens.message,
-      since: 0,
-      ...CLUSTER_LINK,
-    });
-  return problems;
+    issues.push({ level: 'risk', label: 'TOKEN', text: tokens.message, since: 0, ...CLUSTER_LINK });
+  return issues;
 }
 
 function describeOtherIssue(
   row: MemberView,
-  standing: ClusterStatus['reference'],
+  reference: ClusterStatus['reference'],
   time: number,
 ): string | undefined {
-  if (!isFollowingLeader(row, standing) || row.member.role === 'quarantined')
-    return findIssue(row, standing)?.message;
+  if (!isFollowingLeader(row, reference) || row.member.role === 'quarantined')
+    return findIssue(row, reference)?.message;
   if (!isDiskHealthy(row)) return `has a disk that is ${(row.view ?? row.member).disk}`;
-  return row.view && findCertificateIssue(row.view, time)?.message;
+  const expiry = row.view && describeCertificateExpiry(row.view.certificateExpiresAt, time);
+  return expiry && `has a certificate that ${expiry}`;
 }
 
 function getIssueStart(source: ViewDataSource, name: string): number {
@@ -135,7 +131,7 @@ function getIssueStart(source: ViewDataSource, name: string): number {
   const member = source.service.members().find(({ status }) => status.name === name);
   const isUnreachable = member?.reachable === false;
   const forMs = isUnreachable ? Math.min(member.silentMs, uptimeMs) : undefined;
-  return source.getConditionStart(`trouble of ${name}`, forMs);
+  return source.getConditionStart(`issue of ${name}`, forMs);
 }
 
 /**
@@ -169,10 +165,10 @@ export async function buildClusterView(
   return {
     ...(tokens && { tokenWarning: asSentence(`${tokens.message}: ${tokens.hint}`) }),
     members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
-    survival: describeFailureTolerance(clusterStatus),
+    failureTolerance: describeFailureTolerance(clusterStatus),
     sessions,
-    unseen: sessionPage === undefined ? 'Sessions are shown only to cluster operators.' : '',
-    sessionsInAll: localStatus?.sessions ?? 0,
+    accessNotice: sessionPage === undefined ? 'Sessions are shown only to cluster operators.' : '',
+    totalSessions: localStatus?.sessions ?? 0,
     nodes: localStatus?.nodes ?? 0,
     watches: localStatus?.watches ?? 0,
   };
@@ -181,15 +177,15 @@ export async function buildClusterView(
 function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): MemberRow {
   const { name, address, version } = row.member;
   const isLeaderless = !reference.hasQuorum && !isAbsent(row);
-  const trouble = isLeaderless ? `${name} has no leader` : (describeIssue(row, reference) ?? '');
+  const issue = isLeaderless ? `${name} has no leader` : (describeIssue(row, reference) ?? '');
   const behind = getApplyLag(row, members);
   return {
     name,
     address,
     role: describeRole(row),
-    trouble,
+    issue,
     version,
-    isWell: trouble === '' && isDiskHealthy(row),
+    isHealthy: issue === '' && isDiskHealthy(row),
     isAbsent: isAbsent(row),
     ...(behind !== undefined && { behind }),
   };

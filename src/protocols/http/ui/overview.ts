@@ -5,8 +5,8 @@ import { findSlowServices, getFailingSince, getRecentCallStats } from './calls.j
 import type { ViewDataSource } from './data-source.js';
 import { RECENT_WINDOW_MS } from './departures.js';
 import { getEventsSince, toEventRow } from './events.js';
-import { describeFailureTolerance, findMemberProblems, getClusterStatus } from './members.js';
-import { listAllServices, sumCounts, toHealthProblem } from './services.js';
+import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './members.js';
+import { listAllServices, sumCounts, toHealthIssue } from './services.js';
 
 const LINES_MAX = 50;
 
@@ -26,22 +26,22 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     ),
     findSlowServices(source, calls),
   ]);
-  const memberIssues = clusterStatus === undefined ? [] : findMemberProblems(source, clusterStatus);
+  const memberIssues = clusterStatus === undefined ? [] : findMemberIssues(source, clusterStatus);
   const serviceIssues = unhealthy.map((row) =>
-    toHealthProblem({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
+    toHealthIssue({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
   );
-  const problems = sortBySeverity(memberIssues, [...serviceIssues, ...slow]);
+  const issues = sortBySeverity(memberIssues, [...serviceIssues, ...slow]);
   return {
-    problems: problems.slice(0, LINES_MAX),
-    problemsInAll: problems.length,
+    issues: issues.slice(0, LINES_MAX),
+    totalIssues: issues.length,
     services: services.length,
     // Draining and starting instances are counted under their own states, not as missing.
     counts: { ...sumCounts(services), missing: sum(services.map(countUnregistered)) },
     ...(calls.all && { calls: calls.all }),
-    callsSilent: calls.silent,
-    survival: describeFailureTolerance(clusterStatus),
-    happenings: recentEvents.events.slice(0, LINES_MAX).map(toEventRow),
-    unseen: recentEvents.hiddenNotice,
+    callsUnreachableMembers: calls.unreachableMembers,
+    failureTolerance: describeFailureTolerance(clusterStatus),
+    events: recentEvents.events.slice(0, LINES_MAX).map(toEventRow),
+    accessNotice: recentEvents.hiddenNotice,
   };
 }
 

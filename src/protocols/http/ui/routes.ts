@@ -61,7 +61,7 @@ function getCacheIdentities({ identities }: HttpClient, { context }: ViewDeps): 
 const HEARTBEAT_MS = 1_000;
 
 /** The event that tells the web UI to switch to another member immediately. */
-const SHUTDOWN_EVENT = 'event: going\ndata: {}\n\n';
+const SHUTDOWN_EVENT = 'event: shutdown\ndata: {}\n\n';
 
 /** Encodes a view as a server-sent event, once for all clients that receive it. */
 const encodeViewEvent = memoizeWeak(({ tag, text }: BuiltView) =>

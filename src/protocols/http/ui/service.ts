@@ -35,14 +35,14 @@ export async function buildServiceView(
   const validationError = validateServiceName(name);
   if (validationError !== undefined) throw validationError;
   const { service } = await source.read({ type: 'service', service: name }, 'service');
-  const [serviceState, calls, allCalls, gone, callers] = await Promise.all([
+  const [serviceState, calls, allCalls, departures, callers] = await Promise.all([
     source.getServiceState(name),
     getRecentCallStats(source, name),
     getRecentCallStats(source),
     listDepartures(source, name, source.time - RECENT_WINDOW_MS),
     listCallers(source, name),
   ]);
-  if (!service.exists && gone.length === 0)
+  if (!service.exists && departures.length === 0)
     throw new RollcallError('NO_NODE', `service ${name} not found`);
   const matchingInstances = serviceState.instances
     .filter((instance) => matchesQuery(instance, query))
@@ -52,14 +52,14 @@ export async function buildServiceView(
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
   const rollout = parseRollout(service.settings);
-  const since = service.counts.since || (gone[0]?.time ?? 0);
+  const since = service.counts.since || (departures[0]?.time ?? 0);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
     instances: await toInstanceRows(source, page, calls),
     matching: matchingInstances.length,
-    callsSilent: allCalls.silent,
-    gone,
+    callsUnreachableMembers: allCalls.unreachableMembers,
+    departures,
     ...callers,
     settings: JSON.stringify({ policy, minimumHealthy, fields }, null, 2),
     ...(rollout && {
@@ -121,9 +121,9 @@ async function toInstanceRows(
   const queries = instances.map(({ service, id }) => {
     return { type: 'stat', path: instancePath(service, id) } as const;
   });
-  const { answers } = await source.read({ type: 'several', queries }, 'several');
+  const { results } = await source.read({ type: 'batch', queries }, 'batch');
   return instances.map((instance, i) => {
-    const result = answers[i];
+    const result = results[i];
     const stat = result?.type === 'stat' ? result.stat : undefined;
     const { id, state, address, port, url, zone, weight, tags, override } = instance;
     const calls = byName.get(id);
@@ -147,7 +147,7 @@ async function toInstanceRows(
 }
 
 function toOverrideRow({ action, until, actor, reason }: NonNullable<Instance['override']>) {
-  return { action, until, who: actor, why: reason };
+  return { action, until, actor, reason };
 }
 
 const isAddress = (identity: string): boolean => identity.startsWith('ip:');
@@ -155,14 +155,14 @@ const isAddress = (identity: string): boolean => identity.startsWith('ip:');
 async function listCallers(
   source: ViewDataSource,
   service: string,
-): Promise<Pick<ServiceView, 'callers' | 'silent' | 'unseen'>> {
+): Promise<Pick<ServiceView, 'callers' | 'unreachableMembers' | 'accessNotice'>> {
   const request = { service, limit: UI_ROWS_MAX };
   const local = await source.queryLocalMember('Callers', request);
   if (local === undefined) {
-    const unseen = 'Callers are shown only in the default namespace, to cluster operators.';
-    return { callers: [], silent: [], unseen };
+    const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
+    return { callers: [], unreachableMembers: [], accessNotice };
   }
-  const { responses, silent } = await source.queryOtherMembers('Callers', request);
+  const { responses, unreachableMembers } = await source.queryOtherMembers('Callers', request);
   const reported = [local, ...responses].flatMap(({ callers }) => callers as readonly Caller[]);
   // Omit callers without an address. Those are the member's own watches on behalf of HTTP clients,
   // including the web UI.
@@ -180,5 +180,5 @@ async function listCallers(
         isBehind: isBehind(caller),
       };
     });
-  return { callers, silent, unseen: '' };
+  return { callers, unreachableMembers, accessNotice: '' };
 }

@@ -73,11 +73,11 @@ const LABELS: Readonly<Record<HealthReason, string>> = {
 };
 
 /** Formats an unhealthy service for the overview. */
-export function toHealthProblem(row: ServiceRow): HealthIssue {
+export function toHealthIssue(row: ServiceRow): HealthIssue {
   const { name, health, reason, since } = row;
   const text = describeServiceHealth(name, row);
   const level = health === 'down' ? 'broken' : 'risk';
-  return { level, word: LABELS[reason], text, since, ...getCauseLink(row) };
+  return { level, label: LABELS[reason], text, since, ...getCauseLink(row) };
 }
 
 /** Links to the departures, unless the cause is among the instances that are still registered. */
@@ -89,7 +89,7 @@ function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'>
     instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);
   return isRegistered
     ? { cause: toServiceRoute(name), causeText: 'View instances' }
-    : { cause: `${toServiceRoute(name)}?tab=left`, causeText: 'View departures' };
+    : { cause: `${toServiceRoute(name)}?tab=departures`, causeText: 'View departures' };
 }
 
 const COMPARATORS = {

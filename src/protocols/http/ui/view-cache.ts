@@ -24,7 +24,7 @@ import { buildOverview } from './overview.js';
 import type { Query } from './query.js';
 import { buildServiceView } from './service.js';
 import { buildServicesView } from './services.js';
-import { buildNodeView } from './values.js';
+import { buildNodeView } from './tree.js';
 import { buildViewMetadata } from './view-metadata.js';
 
 type ViewBuilder = (source: ViewDataSource, query: Query) => Promise<object>;
@@ -33,7 +33,7 @@ const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
   overview: buildOverview,
   services: buildServicesView,
   service: buildServiceView,
-  values: buildNodeView,
+  tree: buildNodeView,
   events: buildEventsView,
   cluster: buildClusterView,
   find: buildSearchView,
@@ -299,7 +299,7 @@ class CachedView {
 }
 
 function getSubjectPath({ name, query }: ViewRequest): string {
-  if (name === 'values') return query.path ?? ROOT;
+  if (name === 'tree') return query.path ?? ROOT;
   return name === 'service' ? servicePath(query.name ?? '') : SERVICES_ROOT;
 }
 

@@ -10,7 +10,7 @@ import { getLeaderlessSince } from './members.js';
 /** Builds a view's metadata. `subject` is the path of the node that the view shows. */
 export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {
   const { service, time } = source;
-  const { cluster, history, self, accessMode } = service.status();
+  const { cluster, clusterEpoch, self, accessMode } = service.status();
   const { identities, namespace } = source.viewer.principal;
   const others = service
     .members()
@@ -18,7 +18,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
   return {
     cluster,
-    clusterId: history.lineage,
+    clusterId: clusterEpoch.clusterId,
     namespace: namespace || DEFAULT_NAMESPACE,
     member: self.name,
     // Protocol-relative URLs, so that they use TLS only if the current page does.
@@ -26,7 +26,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     time,
     revision: self.appliedIndex,
     leaderlessSince: getLeaderlessSince(source),
-    who: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
+    actor: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),

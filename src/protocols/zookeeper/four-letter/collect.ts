@@ -93,16 +93,16 @@ async function listEphemeralOwners(context: ZooKeeperContext): Promise<readonly 
   const [response] = await submitAsMember(context, [
     { ...read, query: { type: 'sessions', ...page } },
   ]);
-  if (response?.type !== 'answer' || response.answer.type !== 'sessions') return [];
-  const { sessions } = response.answer;
+  if (response?.type !== 'queryResult' || response.result.type !== 'sessions') return [];
+  const { sessions } = response.result;
   const requests = sessions.map(({ id }) => {
     return { ...read, query: { type: 'session', session: id, after: '', limit: 0 } } as const;
   });
   const responses = await submitAsMember(context, requests);
   return sessions.map(({ id, timeoutMs }, i) => {
     const detail = responses[i];
-    const isFound = detail?.type === 'answer' && detail.answer.type === 'session';
-    return { session: id, timeoutMs, paths: isFound ? detail.answer.paths : [] };
+    const isFound = detail?.type === 'queryResult' && detail.result.type === 'session';
+    return { session: id, timeoutMs, paths: isFound ? detail.result.paths : [] };
   });
 }
 

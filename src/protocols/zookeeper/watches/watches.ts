@@ -449,7 +449,7 @@ export class WatchRestorer {
     this.#pending = chunk.map(({ path, kind, isInstance }) => {
       return this.#watches.addPending(path, kind, requests, isInstance ? this.#start : 'now');
     });
-    return { type: 'several', queries: chunk.map(({ path }) => ({ type: 'stat', path })) };
+    return { type: 'batch', queries: chunk.map(({ path }) => ({ type: 'stat', path })) };
   }
 
   /**

@@ -19,7 +19,7 @@ import { helloFrame } from '../../../support/raw-link.js';
 const clusterEpoch = initialEpoch(CLUSTER);
 const createHello = (name: string): PeerHello => {
   return {
-    history: clusterEpoch,
+    clusterEpoch,
     memberId: memberId(name),
     name,
     protocolVersion: PEER_PROTOCOL_VERSION,

@@ -119,7 +119,7 @@ describe('peer failure probe', () => {
 describe('a transport whose peer is a real process', () => {
   it('the transport reports a peer as down once, within 500 ms of kill -9', async () => {
     const id = memberId('b');
-    const hello = helloFrame({ history: initialEpoch(CLUSTER), memberId: id });
+    const hello = helloFrame({ clusterEpoch: initialEpoch(CLUSTER), memberId: id });
     const frame = Buffer.concat([PREFACE, hello]).toString('hex');
     const [child, port] = await spawnScript(MEMBER_SCRIPT, frame);
     const transport = await createSocketTransport({
@@ -128,7 +128,11 @@ describe('a transport whose peer is a real process', () => {
       logger: silentLogger,
     });
     cleanups.push(() => transport.close());
-    const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+    const existingCluster = {
+      clusterEpoch: initialEpoch(CLUSTER),
+      initialMembers: [],
+      version: 10,
+    };
     await transport.bootstrap({ initialMembers: [], existingCluster });
     const recorder = new Recorder();
     transport.setPeers([{ id, name: 'b', peerAddress: `127.0.0.1:${port}` }]);

@@ -28,7 +28,7 @@ test('an instance can be drained with a reason, and the drain undone, using only
   await page.getByText('The only service is healthy').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('web');
-  await page.locator('.found a', { hasText: 'web' }).focus();
+  await page.locator('.matches a', { hasText: 'web' }).focus();
   await page.keyboard.press('Enter');
   const drain = page.getByRole('button', { name: 'Drain a' });
   await drain.focus();
@@ -47,7 +47,7 @@ test('an instance can be drained with a reason, and the drain undone, using only
   await page.getByRole('button', { name: 'Undo' }).focus();
   await page.keyboard.press('Enter');
   await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
-  await page.goto(`${uiFixture().address()}#events?kind=people`);
+  await page.goto(`${uiFixture().address()}#events?kind=audit`);
   await page.getByText('new disk').first().waitFor();
   expect(browserErrors).toEqual([]);
 });
@@ -106,7 +106,7 @@ test('live updates keep the scroll position, selection and focus in the instance
   await page.getByRole('button', { name: 'Drain m21' }).focus();
   await page.evaluate('scrollTo(0, 500)');
   await page.evaluate(
-    `getSelection().selectAllChildren(document.querySelector('tr.opened .facts dd'))`,
+    `getSelection().selectAllChildren(document.querySelector('tr.opened .properties dd'))`,
   );
   const readViewState = () =>
     page.evaluate(
@@ -152,7 +152,7 @@ test('the web UI renders untrusted text literally, never as HTML, and without ov
   expect(await measureHorizontalOverflow(page)).toBe(0);
   await page.setViewportSize(NARROW_VIEWPORT);
   expect(await measureHorizontalOverflow(page)).toBe(0);
-  await page.goto(`${uiFixture().address()}#values/strange/${encodeURIComponent('%3Cb%3E')}`);
+  await page.goto(`${uiFixture().address()}#tree/strange/${encodeURIComponent('%3Cb%3E')}`);
   await page.getByText('onerror=alert').waitFor();
   expect(await page.locator('main img').count()).toBe(0);
   for (const route of ['overview', 'services', `services/${encodeURIComponent(name)}`, 'events']) {

@@ -135,10 +135,10 @@ test('status, doctor, the web UI and the metrics all report a token that expires
   expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(
     expectedWarning,
   );
-  expect(JSON.parse(await fetchText('/ui/views/now', 'admin')).problems).toContainEqual(
-    expect.objectContaining({ word: 'TOKEN', text: mentioning('fleet') }),
+  expect(JSON.parse(await fetchText('/ui/views/overview', 'admin')).issues).toContainEqual(
+    expect.objectContaining({ label: 'TOKEN', text: mentioning('fleet') }),
   );
-  for (const path of ['/ui/views/cluster', '/ui/views/now', '/metrics'])
+  for (const path of ['/ui/views/cluster', '/ui/views/overview', '/metrics'])
     expect(await fetchText(path, 'caller')).not.toContain('fleet');
   expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 1\n');
 

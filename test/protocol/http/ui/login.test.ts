@@ -115,9 +115,9 @@ test('a UI session has the permissions of the token that it was created from', a
   expect(JSON.stringify(signInResponse)).not.toContain(SECRET);
   const session = sessionHeaders(signInResponse);
   const { status, body } = await browserRequest('GET', '/ui/views/overview', session);
-  expect([status, body.frame.who]).toEqual([200, 'token:ann']);
+  expect([status, body.frame.actor]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
-  expect(body.unseen).toMatchInlineSnapshot(
+  expect(body.accessNotice).toMatchInlineSnapshot(
     `"Instance and member events are shown only in the default namespace, to cluster operators."`,
   );
   const signOutResponse = await browserRequest('DELETE', '/a/b/ui/session', {

@@ -95,7 +95,7 @@ async function revalidate(): Promise<number> {
 test.each([
   ['service?name=a/b', 400],
   ['service?name=nobody', 404],
-  ['values?path=x', 400],
+  ['tree?path=x', 400],
   ['services?from=-1', 400],
   ['constructor', 404],
 ])(
@@ -111,7 +111,7 @@ test('a member that shuts down tells its open UI streams to reconnect to another
   const tab = await BrowserTab.open('services');
   await vi.waitFor(() => expect(tab.events).toEqual(['view']), WAIT_TIMEOUT_MS);
   const closed = member.stop();
-  await vi.waitFor(() => expect(tab.events.at(-1)).toBe('going'), WAIT_TIMEOUT_MS);
+  await vi.waitFor(() => expect(tab.events.at(-1)).toBe('shutdown'), WAIT_TIMEOUT_MS);
   await closed;
   member = await HttpHarness.start();
 });

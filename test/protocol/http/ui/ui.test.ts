@@ -79,6 +79,6 @@ test('the overview counts a newly registered service and its instance', async ()
   // returned.
   await refreshUntil(harness, async () => expect((await fetchOverview()).services).toBe(1));
   const view = await fetchOverview();
-  expect(view).toMatchObject({ counts: { up: 1 }, problems: [] });
+  expect(view).toMatchObject({ counts: { up: 1 }, issues: [] });
   expect(view.frame).toMatchObject({ namespace: 'default', leaderlessSince: 0 });
 });

@@ -60,7 +60,7 @@ describe('the service view', () => {
     const {
       service,
       instances,
-      gone: departed,
+      departures: departed,
       settings,
       callers,
     } = await fetchView('service', 'name=web');
@@ -97,10 +97,10 @@ test('the service view reports the progress of a rollout', async () => {
 test('the overview reports a service with no instances as broken until the service is deleted', async () => {
   await register('hello/a');
   await send('DELETE', 'services/hello/instances/a');
-  const problem = { level: 'broken', cause: 'services/hello?tab=left' };
-  const problems = async () => (await fetchView('overview')).problems;
+  const problem = { level: 'broken', cause: 'services/hello?tab=departures' };
+  const problems = async () => (await fetchView('overview')).issues;
   await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
-  expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
+  expect((await problems())[0]!.label).toMatchInlineSnapshot(`"NOBODY UP"`);
   await send('DELETE', 'nodes/services/hello');
   await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
@@ -118,16 +118,15 @@ test('an instance that deregistered and registered again is listed as departed, 
   await register('back/a');
   await send('DELETE', 'services/back/instances/a');
   await register('back/a');
-  const { gone: departed, instances } = await fetchView('service', 'name=back');
-  expect(departed).toMatchObject([{ id: 'a', isBack: true }]);
+  const { departures: departed, instances } = await fetchView('service', 'name=back');
+  expect(departed).toMatchObject([{ id: 'a', hasReturned: true }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
     `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
   );
   expect(instances).toHaveLength(1);
   // Its second registration is the newest event, although other instances registered before it
   // deregistered.
-  const latestEventKind = async () =>
-    (await fetchView('events', 'kind=instances')).happenings[0]!.kind;
+  const latestEventKind = async () => (await fetchView('events', 'kind=instances')).events[0]!.kind;
   await refreshUntil(harness, async () => expect(await latestEventKind()).toBe('joined'));
 });
 
@@ -136,7 +135,7 @@ test('a warning caused by a drained instance links to the instance list, not to 
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
   await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
   const findAlert = async () =>
-    (await fetchView('overview')).problems.find(({ text }) =>
+    (await fetchView('overview')).issues.find(({ text }) =>
       ['held', '0', '2'].every((v) => text.includes(v)),
     );
   await refreshUntil(harness, async () =>
@@ -149,11 +148,15 @@ test('a warning caused by a drained instance links to the instance list, not to 
 
 test('every view responds when the cluster has almost no data', async () => {
   const overview = await fetchView('overview');
-  expect(overview).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
-  expect(overview.happenings.map(({ kind }) => kind)).toContain('left');
+  expect(overview).toMatchObject({
+    issues: [],
+    accessNotice: '',
+    failureTolerance: expect.any(String),
+  });
+  expect(overview.events.map(({ kind }) => kind)).toContain('left');
   expect(await fetchView('services', 'find=wbe')).toMatchObject({ rows: [], closest: ['web'] });
-  expect(await fetchView('values')).toMatchObject({ path: '/', children: [] });
-  expect((await fetchView('events', 'kind=members')).happenings.at(-1)).toMatchObject({
+  expect(await fetchView('tree')).toMatchObject({ path: '/', children: [] });
+  expect((await fetchView('events', 'kind=members')).events.at(-1)).toMatchObject({
     kind: 'start',
   });
   expect((await fetchView('cluster')).members).toMatchObject([{ name: 'a', role: 'leader' }]);
@@ -164,7 +167,7 @@ test('the search view finds registered instances, departed instances with the re
   await register('shop/till-2');
   await send('DELETE', 'services/shop/instances/till-2');
   await send('PUT', 'nodes/tills', 'two');
-  const { instances, gone: departed, values } = await fetchView('find', 'text=TILL');
+  const { instances, departures: departed, values } = await fetchView('find', 'text=TILL');
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
   expect(departed).toMatchObject([{ service: 'shop', id: 'till-2' }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
@@ -174,7 +177,7 @@ test('the search view finds registered instances, departed instances with the re
   expect((await fetchView('find', 'text=team')).instances).toHaveLength(1);
   expect((await fetchView('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
   await register('shop/till-2');
-  expect((await fetchView('find', 'text=till')).gone).toEqual([]);
+  expect((await fetchView('find', 'text=till')).departures).toEqual([]);
 });
 
 /**
@@ -187,9 +190,9 @@ test('a service that lost an instance is flagged in every view, even without an 
   await send('PUT', 'services/losing/instances/goes?ttl=2s', instance);
   const fetchRow = async () => (await fetchView('services', 'find=losing&problems=true')).rows[0];
   await refreshUntil(harness, async () => expect(await fetchRow()).toMatchObject({ lost: 1 }));
-  const { problems } = await fetchView('overview');
-  const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
-  expect([lost.word, lost.text]).toMatchInlineSnapshot(`
+  const { issues } = await fetchView('overview');
+  const lost = issues.find(({ cause }) => cause.startsWith('services/losing'))!;
+  expect([lost.label, lost.text]).toMatchInlineSnapshot(`
     [
       "LOST",
       "losing is degraded, instances timed out or disconnected (1 UP, 1 LOST)",

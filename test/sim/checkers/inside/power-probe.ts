@@ -50,7 +50,11 @@ export class PowerLossProbe {
     const reportWithContext: ReportViolation = (text) =>
       reportViolation(`${sim.name}, after a simulated power loss at ${atMs}: ${text}`);
     const disk = sim.machine.disk.afterPowerLoss(this.#random);
-    const options = { clusterId: sim.clusterId, memberId: sim.id, founders: EMPTY_CONFIGURATION };
+    const options = {
+      clusterId: sim.clusterId,
+      memberId: sim.id,
+      initialConfiguration: EMPTY_CONFIGURATION,
+    };
     world.count('power probes');
     openWal(disk, { ...options, random: this.#random }).then(
       ({ recovered }) => {

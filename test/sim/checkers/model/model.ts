@@ -144,7 +144,7 @@ export class Model {
       case 'forget':
         return { type: 'done' };
       case 'refuse':
-        return body.refusal;
+        return body.rejection;
       default:
         return this.#applyCatalogCommand(body, context, observedOutcome);
     }

@@ -275,7 +275,7 @@ const SESSION_REJECTION_CODES = [
 export function getOperationRevision({ result, request }: OperationRecord): number {
   if (result === undefined || result.type === 'failure') return 0;
   if (result.revision !== undefined && result.revision > 0) return result.revision;
-  if (result.type === 'answer' || request.type === 'read') return 0;
+  if (result.type === 'queryResult' || request.type === 'read') return 0;
   // An ACL change does not update any revision in the node's stat.
   return request.body.kind === 'setAcl' ? 0 : getWriteRevision(result.outcome);
 }

@@ -35,17 +35,17 @@ export function toReadStep({
   endMs,
   result,
 }: OperationRecord): CheckedStep | undefined {
-  if (request.type !== 'read' || result?.type !== 'answer') return undefined;
+  if (request.type !== 'read' || result?.type !== 'queryResult') return undefined;
   const { query, consistency } = request;
   if (consistency === 'session' || (query.type !== 'get' && query.type !== 'list'))
     return undefined;
-  if (query.type === 'list' && (query.after !== '' || !isCompleteListing(result.answer)))
+  if (query.type === 'list' && (query.after !== '' || !isCompleteListing(result.result)))
     return undefined;
   const directory = query.type === 'get' ? (parentPath(query.path) ?? '') : query.path;
   const times = { startMs, endMs: endMs!, isOptional: false, chain: 0, index: 0, hint: 0 };
   const action: ModelAction = { type: 'read', query };
   return {
-    step: { id, session, ...times, action, observed: result.answer },
+    step: { id, session, ...times, action, observed: result.result },
     directories: [directory],
   };
 }
@@ -61,7 +61,7 @@ export function getObservedResult({
   if (result.type === 'failure' && result.outcome === 'unknown') return undefined;
   if (result.type === 'failure')
     return MODELED_ERROR_CODES.has(result.code) ? result.code : 'nothing';
-  if (result.type === 'answer') return 'nothing';
+  if (result.type === 'queryResult') return 'nothing';
   const { outcome } = result;
   return outcome.type === 'refused' && !MODELED_ERROR_CODES.has(outcome.code) ? 'nothing' : outcome;
 }

@@ -14,7 +14,7 @@ export type UnsentRequest = WithId extends infer R
     ? Omit<R, 'id'>
     : never
   : never;
-export type Reply = Extract<Delivery, { readonly type: 'outcome' | 'answer' | 'failure' }>;
+export type Reply = Extract<Delivery, { readonly type: 'outcome' | 'queryResult' | 'failure' }>;
 export type ReplyCallback = (reply: Reply | undefined) => void;
 
 export interface LinkOptions {
@@ -139,5 +139,5 @@ export class Link {
 
 function isReplyDelivery(delivery: Delivery): delivery is Reply {
   const { type } = delivery;
-  return type === 'outcome' || type === 'answer' || type === 'failure';
+  return type === 'outcome' || type === 'queryResult' || type === 'failure';
 }

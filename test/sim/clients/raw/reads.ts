@@ -73,7 +73,7 @@ export class Reads {
     count('minimum revision reads');
     const base = { type: 'read', timeoutMs: TIMEOUT_MS, query, consistency: 'session' } as const;
     const onReply = (reply: Reply | undefined) => {
-      if (reply?.type === 'answer' && reply.revision < minRevision)
+      if (reply?.type === 'queryResult' && reply.revision < minRevision)
         reportViolation(
           `C4: received revision ${reply.revision} after having seen revision ${minRevision}`,
         );
@@ -101,13 +101,13 @@ export class Reads {
 
   #onReply(pending: PendingRead, reply: Reply | undefined): void {
     if (!this.#pendingReads.has(pending)) return;
-    if (reply?.type !== 'answer')
+    if (reply?.type !== 'queryResult')
       return this.#fail(pending, reply?.type === 'failure' ? reply.code : 'CLOSED');
     this.#pendingReads.delete(pending);
-    const { answer, revision } = reply;
-    pending.record.end({ type: 'answer', answer, revision });
+    const { result, revision } = reply;
+    pending.record.end({ type: 'queryResult', result, revision });
     this.#deps.observeRevision(revision);
-    this.#rememberVersion(answer);
+    this.#rememberVersion(result);
   }
 
   #fail(pending: PendingRead, code: ErrorCode): void {

@@ -107,9 +107,9 @@ export class RawWatch {
     this.#record.events(batch);
   }
 
-  onSnapshot({ nodes, revision, complete, resync, isForeign, restarted }: Snapshot): void {
+  onSnapshot({ nodes, revision, complete, resync, isEpochChanged, restarted }: Snapshot): void {
     if (this.isEnded) return;
-    if (isForeign) this.#resetForForeignCluster();
+    if (isEpochChanged) this.#resetForForeignCluster();
     if (this.#partialSnapshot === undefined || this.#partialSnapshot.isComplete || restarted)
       this.#partialSnapshot = { nodes: new Map(), isComplete: false, marked: false };
     for (const node of nodes) this.#partialSnapshot.nodes.set(node.path, node);

@@ -211,8 +211,8 @@ export class TreeWorker implements Workload {
   }
 
   #rememberVersion(path: string, observed: RecordedResult): void {
-    if (observed.type === 'answer' && observed.answer.type === 'node') {
-      const version = observed.answer.node?.stat.version;
+    if (observed.type === 'queryResult' && observed.result.type === 'node') {
+      const version = observed.result.node?.stat.version;
       if (version === undefined) this.#versions.delete(path);
       else this.#versions.set(path, version);
     } else if (observed.type === 'outcome' && 'stat' in observed.outcome) {
@@ -223,7 +223,7 @@ export class TreeWorker implements Workload {
 
 function describeResult(observed: RecordedResult): string {
   if (observed.type === 'failure') return `failed ${observed.code} ${observed.outcome}`;
-  if (observed.type === 'answer') return `answer ${observed.answer.type} ${observed.revision}`;
+  if (observed.type === 'queryResult') return `answer ${observed.result.type} ${observed.revision}`;
   const { outcome, revision } = observed;
   return `outcome ${outcome.type === 'refused' ? outcome.code : outcome.type} ${revision}`;
 }

@@ -162,11 +162,11 @@ export class ZooKeeperProgram implements SimProgram {
     if (path === undefined) return;
     const { versions } = this.#mix;
     if (
-      observed.type === 'answer' &&
-      observed.answer.type === 'node' &&
-      observed.answer.node !== undefined
+      observed.type === 'queryResult' &&
+      observed.result.type === 'node' &&
+      observed.result.node !== undefined
     )
-      versions.set(path, observed.answer.node.stat.version);
+      versions.set(path, observed.result.node.stat.version);
     else if (observed.type === 'outcome' && observed.outcome.type === 'set')
       versions.set(path, observed.outcome.stat.version);
   }

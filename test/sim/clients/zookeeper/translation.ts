@@ -44,7 +44,7 @@ const CODES: Readonly<Record<number, RejectionCode>> = {
 /** Error code of the operations in a multi that follow the one that failed. */
 const NOT_TRIED = -2;
 const FAILED = -1;
-const EMPTY_QUERY: Query = { type: 'several', queries: [] };
+const EMPTY_QUERY: Query = { type: 'batch', queries: [] };
 const UNKNOWN_STAT = {} as NodeStat;
 
 // ---- Requests ----
@@ -136,8 +136,8 @@ export function toRecordedResult(
   if (toRecordedRequest(request).type === 'read') {
     if (!READ_RESULT_CODES.has(code)) return toSessionFailure(code);
     return {
-      type: 'answer',
-      answer: decodeReadResult(request, code === 0 ? body : undefined),
+      type: 'queryResult',
+      result: decodeReadResult(request, code === 0 ? body : undefined),
       revision,
     };
   }
@@ -218,7 +218,7 @@ function decodeReadResult(request: ZkRequest, body: WireReader | undefined): Que
     case 'getEphemerals':
       return { type: 'owned', paths: body?.list(() => body.text()!) ?? [], isTooLarge: false };
     default:
-      return { type: 'several', answers: [], isTooLarge: false };
+      return { type: 'batch', results: [], isTooLarge: false };
   }
 }
 

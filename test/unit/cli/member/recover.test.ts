@@ -9,7 +9,7 @@ const makeSurvivor = (name: string, overrides: object = {}): DataDirSummary =>
   ({
     name,
     memberId: name,
-    folder: `/${name}`,
+    directory: `/${name}`,
     configuration: { voters, learners: [] },
     last: { term: 2, index: 30 },
     commitIndex: 28,
@@ -18,12 +18,18 @@ const makeSurvivor = (name: string, overrides: object = {}): DataDirSummary =>
   }) as unknown as DataDirSummary;
 
 function formatRecoveryReport(
-  holdings: DataDirSummary[],
+  summaries: DataDirSummary[],
   isDryRun = true,
-  answering: object[] = [],
+  responding: object[] = [],
 ): string {
-  const [taken] = holdings;
-  const recovery = { holdings, taken, answering, unreadable: [], history: { generation: 2 } };
+  const [taken] = summaries;
+  const recovery = {
+    summaries,
+    selected: taken,
+    responding,
+    unreadable: [],
+    clusterEpoch: { generation: 2 },
+  };
   const reportOptions = { targetDir: '/new', isDryRun, now: TIME };
   return describeRecovery(recovery as unknown as Recovery, reportOptions).join('\n');
 }

@@ -80,7 +80,7 @@ describe('hand-assembled stream frames', () => {
 
   it('only the last chunk of a snapshot is flagged as complete', () => {
     const node = { path: '/n', data: Buffer.alloc(600_000), stat: fromStatMessage(undefined) };
-    const snapshotFlags = { resync: true, isForeign: false, restarted: false } as const;
+    const snapshotFlags = { resync: true, isEpochChanged: false, restarted: false } as const;
     const base = { type: 'snapshot', watch: 1, revision, ...snapshotFlags } as const;
     const getChunkFlags = (complete: boolean, count: number) =>
       encodeWatchSnapshot({ ...base, nodes: Array(count).fill(node), complete }).map((bytes) => {

@@ -44,7 +44,7 @@ class FakeService {
 
   snapshot(resync = false): Delivery {
     const revision = asRevision(this.revision);
-    const flags = { complete: true, resync, isForeign: false, restarted: false };
+    const flags = { complete: true, resync, isEpochChanged: false, restarted: false };
     return { type: 'snapshot', watch: 1, nodes: [...this.nodes.values()], revision, ...flags };
   }
 }

@@ -144,7 +144,7 @@ class Fixture {
     this.#watches.set(watch, path);
     if (path === WEB) this.snapshotRequests++;
     const nodes = [...(path === SERVICES_ROOT ? [this.#serviceNode] : []), ...this.nodes.values()];
-    const snapshotFlags = { complete: true, resync: true, isForeign: false, restarted: false };
+    const snapshotFlags = { complete: true, resync: true, isEpochChanged: false, restarted: false };
     const revision = asRevision(this.#revision);
     this.#deferred.push(() =>
       this.#deliver({ type: 'snapshot', watch, nodes, revision, ...snapshotFlags }),

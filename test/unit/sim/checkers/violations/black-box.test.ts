@@ -99,7 +99,7 @@ it('the linearizability checker detects a read of a value overwritten before the
   recording.read('b', get('/a/x'), { hasRevision: false });
   const history = recording.history();
   expect(checkLinearizability(history).violations).toEqual([]);
-  const stale = { type: 'answer', answer: old, revision: undefined } as const;
+  const stale = { type: 'queryResult', result: old, revision: undefined } as const;
   expect(
     checkLinearizability(withOperation(history, 4, { result: stale })).violations,
   ).toHaveLength(1);
@@ -131,7 +131,7 @@ it('the linearizability checker detects a listing that misses an acknowledged de
   recording.read('c', list('/a'));
   const history = recording.history();
   expect(checkLinearizability(history).violations).toEqual([]);
-  const staleListing = { type: 'answer', answer: oldListing!, revision: undefined } as const;
+  const staleListing = { type: 'queryResult', result: oldListing!, revision: undefined } as const;
   expect(
     checkLinearizability(withOperation(history, 5, { result: staleListing })).violations,
   ).toHaveLength(1);
@@ -185,7 +185,7 @@ it('the linearizability checker detects a partially applied transaction', () => 
   recording.read('b', get('/b/y'));
   const history = recording.history();
   expect(checkLinearizability(history).violations).toEqual([]);
-  const missingNode = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
+  const missingNode = { type: 'queryResult', result: { type: 'node', node: undefined } } as const;
   const partiallyApplied = withOperation(history, 4, {
     result: { ...missingNode, revision: undefined },
   });
@@ -217,7 +217,7 @@ it('the linearizability checker lets ephemeral nodes vanish at any time, but nev
   recording.read('b', get('/a/mine'));
   recording.read('b', get('/a/ours'));
   const history = recording.history();
-  const missingNode = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
+  const missingNode = { type: 'queryResult', result: { type: 'node', node: undefined } } as const;
   const result = { ...missingNode, revision: undefined };
   expect(checkLinearizability(withOperation(history, 4, { result })).violations).toEqual([]);
   expect(checkLinearizability(withOperation(history, 5, { result })).violations).toHaveLength(1);

@@ -131,8 +131,9 @@ it('the history checker detects a write that took effect although it was reporte
 it('the history checker detects a read that does not match the state at its revision', () => {
   const history = createValidSample().history();
   const { result } = history.operations[3]!;
-  if (result?.type !== 'answer' || result.answer.type !== 'node') throw new Error('not a read');
-  const node = { ...result.answer.node!, data: bytes('one') };
+  if (result?.type !== 'queryResult' || result.result.type !== 'node')
+    throw new Error('not a read');
+  const node = { ...result.result.node!, data: bytes('one') };
   const corrupted = { ...result, answer: { type: 'node', node } } as const;
   expect(violatedRules(withOperation(history, 4, { result: corrupted }))).toContain('I20 read');
   const late = { ...result, revision: 2 };

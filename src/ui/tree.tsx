@@ -2,7 +2,7 @@
 
 import { useSignal } from '@preact/signals';
 import { describeSize } from '../format/units.js';
-import type { ValuesView } from '../model/ui-views.js';
+import type { TreeView } from '../model/ui-views.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
 import { beginDraft, Editor, getDraft } from './editor.js';
@@ -16,11 +16,11 @@ import { splitPath } from './value-actions.js';
 import { ExportButton, ImportButton } from './value-files.js';
 import { type Listing, useView } from './view-feed.js';
 
-export function ValuesPage() {
+export function TreePage() {
   const { names, query } = currentRoute.value;
   const path = `/${names.join('/')}`;
   const { find = '', after = '' } = query;
-  const { view, isPrevious } = useView('values', { path, find, after }, path);
+  const { view, isPrevious } = useView('tree', { path, find, after }, path);
   if (view === undefined) return <Loading />;
   const { value, children } = view;
   const isRoot = names.length === 0;
@@ -54,14 +54,14 @@ export function ValuesPage() {
 function Breadcrumbs({ names }: { readonly names: readonly string[] }) {
   return (
     <span class="path">
-      <a href={buildHref('values')}>Tree</a>
+      <a href={buildHref('tree')}>Tree</a>
       {names.map((name, i) => (
         <span key={names.slice(0, i + 1).join('/')}>
           {' / '}
           {i === names.length - 1 ? (
             <bdi>{name}</bdi>
           ) : (
-            <a href={buildHref('values', names.slice(0, i + 1))}>
+            <a href={buildHref('tree', names.slice(0, i + 1))}>
               <bdi>{name}</bdi>
             </a>
           )}
@@ -72,7 +72,7 @@ function Breadcrumbs({ names }: { readonly names: readonly string[] }) {
 }
 
 /** Shows the same message whether the node does not exist or the user may not see it. */
-function NodeNotFound({ view }: { readonly view: ValuesView }) {
+function NodeNotFound({ view }: { readonly view: TreeView }) {
   return (
     <p class="empty">
       <b>There is no node at {view.path}</b>, or you do not have permission to see it.
@@ -80,7 +80,7 @@ function NodeNotFound({ view }: { readonly view: ValuesView }) {
   );
 }
 
-function EmptyTree({ view }: { readonly view: ValuesView }) {
+function EmptyTree({ view }: { readonly view: TreeView }) {
   if (view.value?.mayRead !== true) {
     return (
       <p class="empty">
@@ -123,7 +123,7 @@ function NewNodeForm({ path }: { readonly path: string }) {
     isOpen.value = false;
     const names = splitPath(name.value);
     beginDraft(`/${names.join('/')}`, undefined);
-    navigate(buildHref('values', names));
+    navigate(buildHref('tree', names));
   };
   return (
     <form class="new-value" onSubmit={onSubmit}>
@@ -145,7 +145,7 @@ function NewNodeForm({ path }: { readonly path: string }) {
   );
 }
 
-type ChildListProps = Listing<ValuesView> & { readonly find: string };
+type ChildListProps = Listing<TreeView> & { readonly find: string };
 
 function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
   const { path, children, hasMore } = view;
@@ -165,7 +165,7 @@ function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
         <ChildTable view={view} find={find} isPrevious={isPrevious} />
       )}
       {find === '' && (
-        <details class="along">
+        <details class="bulk-actions">
           <summary>Copy these nodes to another cluster with the CLI</summary>
           <Command
             text={`${formatCommand(['tree', 'export', path])} | rollcall --context OTHER tree import -`}
@@ -180,9 +180,7 @@ function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
         <p class="pages">
           There are more results.{' '}
           {find === '' && (
-            <a href={buildHref('values', splitPath(path), { after: children.at(-1)!.path })}>
-              Next
-            </a>
+            <a href={buildHref('tree', splitPath(path), { after: children.at(-1)!.path })}>Next</a>
           )}
         </p>
       )}
@@ -192,7 +190,7 @@ function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
 
 function ChildTable({ view, find, isPrevious }: ChildListProps) {
   return (
-    <table class={isPrevious ? 'earlier' : ''}>
+    <table class={isPrevious ? 'outdated' : ''}>
       <thead>
         <tr>
           <th>Name</th>
@@ -204,8 +202,8 @@ function ChildTable({ view, find, isPrevious }: ChildListProps) {
         {view.children.map((child) => (
           <tr key={child.path}>
             <th scope="row">
-              <a href={buildHref('values', splitPath(child.path))}>
-                <Icon name={child.children > 0 ? 'folder' : 'values'} />
+              <a href={buildHref('tree', splitPath(child.path))}>
+                <Icon name={child.children > 0 ? 'folder' : 'tree'} />
                 <bdi>{find === '' ? splitPath(child.path).at(-1) : child.path}</bdi>
               </a>
             </th>

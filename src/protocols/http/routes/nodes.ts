@@ -13,6 +13,7 @@ import { codec } from '../../../rpc/definitions.js';
 import { fromJson, toJson } from '../../../rpc/json.js';
 import type { Outgoing } from '../../../rpc/message-types.js';
 import { send, sendJson } from '../response.js';
+import { streamValue } from './node-stream.js';
 import {
   parseWriteCondition,
   type Request,
@@ -23,7 +24,6 @@ import {
 } from './request.js';
 import { type RouteDeps, withRequestClient } from './route.js';
 import { wantsEventStream } from './sse-format.js';
-import { streamValue } from './value-stream.js';
 
 export async function readValue(
   c: Request,

@@ -22,32 +22,34 @@ export interface WatchTarget {
 }
 
 export function streamValue(c: Request, deps: RouteDeps, target: WatchTarget): Promise<Response> {
-  const history = formatEpochToken(deps.context.service.status().history);
+  const clusterEpoch = formatEpochToken(deps.context.service.status().clusterEpoch);
   const { path, isSubtree } = target;
   const scope = isSubtree ? 'subtree' : 'node';
-  const start = toWatchStart(parseLastEventId(c), history);
+  const start = toWatchStart(parseLastEventId(c), clusterEpoch);
   const watch = { type: 'watch', id: 1, timeoutMs: 0, watch: 1, path, scope, start } as const;
-  return new ValueStream(c, deps, { watch, history }).response;
+  return new ValueStream(c, deps, { watch, clusterEpoch }).response;
 }
 
-function toWatchStart(lastEventId: EventId | undefined, history: string): WatchStart['start'] {
+function toWatchStart(lastEventId: EventId | undefined, clusterEpoch: string): WatchStart['start'] {
   if (lastEventId === undefined) return 'snapshot';
-  return lastEventId.history === history ? asRevision(lastEventId.revision) : 'foreign';
+  return lastEventId.clusterEpoch === clusterEpoch
+    ? asRevision(lastEventId.revision)
+    : 'epochChanged';
 }
 
 class ValueStream implements CallSink {
   readonly #context: RouteDeps['context'];
-  readonly #history: string;
+  readonly #clusterEpoch: string;
   readonly #stream: EventStream;
   readonly #attachment: Attachment;
 
   constructor(
     c: Request,
     { context, streams }: RouteDeps,
-    { watch, history }: { readonly watch: WatchStart; readonly history: string },
+    { watch, clusterEpoch }: { readonly watch: WatchStart; readonly clusterEpoch: string },
   ) {
     this.#context = context;
-    this.#history = history;
+    this.#clusterEpoch = clusterEpoch;
     const principal = getPrincipal(c);
     this.#stream = new EventStream(c, streams);
     this.#attachment = attachIsolated(context, { ...principal, ordered: false }, this);
@@ -65,8 +67,8 @@ class ValueStream implements CallSink {
       const rejection = getRejection(delivery);
       if (rejection !== undefined) return this.fail(rejection.error);
       if (delivery.type === 'bookmark')
-        this.#stream.setLastEventId(`${this.#history}:${delivery.revision}`);
-      const text = formatDelivery(delivery, this.#history);
+        this.#stream.setLastEventId(`${this.#clusterEpoch}:${delivery.revision}`);
+      const text = formatDelivery(delivery, this.#clusterEpoch);
       if (text !== undefined) this.#stream.write(text);
     }
   }
@@ -89,12 +91,15 @@ class ValueStream implements CallSink {
 }
 
 /** Formats a delivery as a server-sent event. Returns undefined if it produces no event. */
-function formatDelivery(delivery: Delivery, history: string): string | EncodedText | undefined {
+function formatDelivery(
+  delivery: Delivery,
+  clusterEpoch: string,
+): string | EncodedText | undefined {
   switch (delivery.type) {
     case 'snapshot':
-      return formatSnapshot(delivery, history);
+      return formatSnapshot(delivery, clusterEpoch);
     case 'events':
-      return encodeEvents(delivery.batch, history);
+      return encodeEvents(delivery.batch, clusterEpoch);
     case 'stale':
       return formatSseEvent('stale', JSON.stringify({ ageMs: toWireMs(delivery.ageMs) }));
     case 'live':
@@ -110,23 +115,23 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
  * Formats a snapshot chunk. Only the final chunk has an event ID, because a client can resume only
  * from a complete snapshot.
  */
-function formatSnapshot(snapshot: SnapshotDelivery, history: string): string {
-  const { revision, complete, resync, isForeign: epochChanged, restarted } = snapshot;
+function formatSnapshot(snapshot: SnapshotDelivery, clusterEpoch: string): string {
+  const { revision, complete, resync, isEpochChanged: epochChanged, restarted } = snapshot;
   const nodes = snapshot.nodes.map(toSnapshotNodeMessage);
   const message = { nodes, revision, complete, resync, epochChanged, restarted };
   const data = JSON.stringify(toJson('Snapshot', message));
-  return formatSseEvent('snapshot', data, complete ? { history, revision } : undefined);
+  return formatSseEvent('snapshot', data, complete ? { clusterEpoch, revision } : undefined);
 }
 
 /** Cache of encoded event batches, shared by all clients that watch the same path. */
 const encodedBatches = new WeakMap<EventBatch, EncodedText>();
 
-function encodeEvents(batch: EventBatch, history: string): EncodedText {
+function encodeEvents(batch: EventBatch, clusterEpoch: string): EncodedText {
   let text = encodedBatches.get(batch);
   if (text === undefined) {
     const { revision } = batch;
     const data = JSON.stringify(toJson('Events', toEventsMessage(batch)));
-    text = encodeText(formatSseEvent('events', data, { history, revision }));
+    text = encodeText(formatSseEvent('events', data, { clusterEpoch, revision }));
     encodedBatches.set(batch, text);
   }
   return text;

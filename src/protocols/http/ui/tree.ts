@@ -9,13 +9,13 @@ import { invalidArgument } from '../../../model/errors.js';
 import { UI_ROWS_MAX, UI_SEARCH_NODES_MAX, UI_VALUE_BYTES_MAX } from '../../../model/limits.js';
 import type { TreeNode } from '../../../model/node.js';
 import { lastPathSegment, ROOT, validatePath } from '../../../model/path.js';
-import type { ValuesView, ValueVersion } from '../../../model/ui-views.js';
+import type { TreeView, ValueVersion } from '../../../model/ui-views.js';
 import { localOnlyError } from '../auth.js';
 import type { ViewDataSource } from './data-source.js';
 import type { Query } from './query.js';
 import { isAllowed } from './view-metadata.js';
 
-type NodeView = Omit<ValuesView, 'frame'>;
+type NodeView = Omit<TreeView, 'frame'>;
 type NodeListing = Pick<NodeView, 'children' | 'hasMore'>;
 
 export async function buildNodeView(source: ViewDataSource, query: Query): Promise<NodeView> {
@@ -33,11 +33,11 @@ export async function buildNodeView(source: ViewDataSource, query: Query): Promi
   const history = (valueHistory?.values ?? []).map(toValueVersion);
   const [last] = history;
   const author = last?.revision === value?.revision ? last : undefined;
-  const { who = '', why = '' } = author ?? {};
-  return { path, ...(value && { value: { ...value, who, why } }), history, ...listing };
+  const { actor = '', reason = '' } = author ?? {};
+  return { path, ...(value && { value: { ...value, actor, reason } }), history, ...listing };
 }
 
-type Value = Omit<NonNullable<ValuesView['value']>, 'who' | 'why'>;
+type Value = Omit<NonNullable<TreeView['value']>, 'actor' | 'reason'>;
 
 async function readValue(source: ViewDataSource, path: string): Promise<Value | undefined> {
   const result = await source.readIfAllowed({ type: 'get', path }, 'node');
@@ -73,7 +73,7 @@ function toValueVersion({
   reason,
   data,
 }: NodeVersion): ValueVersion {
-  return { revision, version, time, who: actor, why: reason, bytes: data.length };
+  return { revision, version, time, actor, reason, bytes: data.length };
 }
 
 async function listChildren(
