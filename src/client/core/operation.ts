@@ -446,9 +446,9 @@ export function foreignClusterError(endpoint: string): RollcallError {
 }
 
 /**
- * How the connection handles an error response. `session-ended`: the session has ended. `moved`: another
- * connection attached to the session. `resend`: resend with the same sequence number. `final`:
- * return the error to the caller.
+ * How the connection handles an error response. `session-ended`: the session has ended. `moved`:
+ * another connection attached to the session. `resend`: resend with the same sequence number.
+ * `final`: return the error to the caller.
  */
 type ErrorAction = 'session-ended' | 'moved' | 'resend' | 'final';
 
