@@ -65,7 +65,7 @@ test('the UI overview leads with a service that lost an instance, and shows when
   await page.locator('tr.risk', { hasText: /2\D+3 UP/ }).waitFor();
   // A user who is looking for the lost instance searches for its ID.
   await page.getByLabel(/^Search services/).fill('lost-81');
-  await page.locator('.left li', { hasText: 'Its connection closed' }).waitFor();
+  await page.locator('.departures li', { hasText: 'Its connection closed' }).waitFor();
 });
 
 test(

@@ -130,7 +130,7 @@ test('the time zone setting changes displayed times, and copying works outside a
   await page.addInitScript('delete Navigator.prototype.clipboard');
   await page.goto(`${uiFixture().address()}#services/timed?open=a`);
   await page.reload();
-  const joined = page.locator('.facts div', { hasText: 'Registered' }).locator('time');
+  const joined = page.locator('.properties div', { hasText: 'Registered' }).locator('time');
   const joinedAt = new Date((await joined.getAttribute('datetime'))!);
   const inZone = (timeZone: string) =>
     joinedAt.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });

@@ -22,7 +22,7 @@ async function save(page: Page, reason = ''): Promise<void> {
 
 test('a value can be created, edited with a diff and a reason, compared and restored in the UI', async () => {
   const { client, open } = uiFixture();
-  const { page, browserErrors } = await open('values');
+  const { page, browserErrors } = await open('tree');
   await page.getByRole('button', { name: 'New node' }).click();
   await page.getByLabel('Path of the new node').fill('/config/limits');
   await page.keyboard.press('Enter');

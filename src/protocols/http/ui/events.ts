@@ -89,7 +89,8 @@ export function getLastOccurrence(event: TimelineEvent): number {
 export function toEventRow(event: TimelineEvent): EventRow {
   const time = getLastOccurrence(event);
   const kind = getEventKind(event);
-  const [actor, reason] = event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
+  const [actor, reason] =
+    event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
   const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
   return { id: getEventKey(event), time, kind, text, actor, reason, route: getEventRoute(event) };
 }
