@@ -154,7 +154,7 @@ test('any client can pause, resume and roll back a rollout, and the driver exits
   });
   expect(
     await getRejectionMessage(updateRollout(client, service, transitionTo('running'))),
-  ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was rolled back"`);
+  ).toMatchInlineSnapshot(`"the rollout of version=8 has ended: it was rolled back"`);
 });
 
 test('`rollout resume` without an active driver announces that it will drive the rollout to completion', async () => {
@@ -183,7 +183,7 @@ test('starting a rollout again joins it, another version is rejected, and a manu
   expect(await readSettings()).toEqual(before);
   expect(
     await getRejectionMessage(startRollout(client, service, { ...PLAN, version: 'version=7' })),
-  ).toMatchInlineSnapshot(`"<service> has a rollout of version=8 under way, at 5 %"`);
+  ).toMatchInlineSnapshot(`"<service> already has a rollout of version=8 in progress, at 5 %"`);
   const result = driveRollout(createDriverDeps(), AbortSignal.timeout(15_000));
   const next = setVersionWeight('version=8', 7);
   const served = await readServiceSnapshot(client, service);

@@ -136,7 +136,7 @@ describe('a peer port that requires a join secret', () => {
     });
     expect(errors).toMatchInlineSnapshot(`
       [
-        "b has another join secret than a: start both with the same --join-secret-file",
+        "b and a have different join secrets: start both with the same --join-secret-file",
       ]
     `);
     const strictMember = await startTransport('a', createSecretAuthenticator('a'));
@@ -274,7 +274,7 @@ describe('a peer port with TLS', () => {
     );
     const a = await startTransport('a', await cluster.createAuthenticator('a'));
     expect(await getRejection(a.peerAddress, authenticator)).toMatchInlineSnapshot(
-      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+      `"RollcallError: UNAVAILABLE: <address>: the certificate presented by b is for no member: member b needs a certificate for rollcall://rollcall/member/b; create one with \`rollcall cert member\`"`,
     );
   });
 
@@ -294,7 +294,7 @@ describe('a peer port with TLS', () => {
       new TestCredentialSource({ cert, key }, trustedCas),
     );
     expect(await getRejection(a.peerAddress, authenticator)).toMatchInlineSnapshot(
-      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+      `"RollcallError: UNAVAILABLE: <address>: the certificate presented by b is for no member: member b needs a certificate for rollcall://rollcall/member/b; create one with \`rollcall cert member\`"`,
     );
   });
 

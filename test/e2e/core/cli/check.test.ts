@@ -269,7 +269,7 @@ describe('a dry run', () => {
     expect({ code, out }).toEqual({ code: 3, out: '' });
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: the local checks passed, but the cluster did not respond: no member responded in time at 127.0.0.1:1
-        hint: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
+        hint: check that the members are running, or specify other members' client addresses (port 8655) with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a local cluster for testing"
     `);
     expect((await processes.run(...baseArgs, '--port', '0')).code).toBe(2);
   });

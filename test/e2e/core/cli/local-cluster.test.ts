@@ -101,7 +101,7 @@ test('`dev --demo --release` sends some traffic to a bad version and then rolls 
   const demo = start(dir, 'dev', '--demo', '--release', '--base-port', base);
   const waitForLine = (text: string) =>
     demo.until(({ lines }) => lines.find((outputLine) => outputLine.includes(text)));
-  await waitForLine('version=8 has 5 % of the users');
+  await waitForLine('version=8 receives 5 % of the traffic');
   expect(await waitForLine('version=8 was rolled back')).toMatch(/version=8\D+\d+\D+\d+/);
   demo.kill('SIGINT');
   expect((await demo.ended).code).toBe(0);

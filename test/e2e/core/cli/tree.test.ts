@@ -123,8 +123,8 @@ describe('tree commands: node kinds', () => {
     writeFileSync(stopFile, '');
     expect((await ownerProcess.ended).code).toBe(7);
     expect(normalizeOutput((await runTree('get', '/e')).err)).toMatchInlineSnapshot(`
-      "error: no node /e
-        hint: see what is there with \`rollcall tree ls /\`"
+      "error: node /e not found
+        hint: list the existing nodes with \`rollcall tree ls /\`"
     `);
   });
 
@@ -186,8 +186,8 @@ describe('tree commands: node kinds', () => {
     const { code, err } = await runTree('ls', '/jops/open');
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-      "error: no node /jops/open: / has no 'jops'; did you mean /jobs?
-        hint: see what is there with \`rollcall tree ls /\`"
+      "error: node /jops/open not found: / has no 'jops'; did you mean /jobs?
+        hint: list the existing nodes with \`rollcall tree ls /\`"
     `);
   });
 });

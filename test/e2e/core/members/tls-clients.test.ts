@@ -92,6 +92,6 @@ test("a client that trusts a different CA gets an error saying that the member's
   expect(code).toBe(3);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate
-      hint: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
+      hint: specify this cluster's CA with --ca or ROLLCALL_CA, and inspect the certificates with \`rollcall cert show\`"
   `);
 });

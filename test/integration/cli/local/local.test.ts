@@ -86,7 +86,7 @@ test('a requested ZooKeeper port that is in use is rejected with a free port as 
   );
   expect(error).toBeInstanceOf(UsageError);
   expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
-    `"port <port>, for ZooKeeper's clients, is in use"`,
+    `"port <port>, for ZooKeeper clients, is in use"`,
   );
   expect((error as UsageError).hint).toMatch(/--zookeeper-port \d+$/);
 });
@@ -101,16 +101,16 @@ test('compatibility listeners without an explicit port use the cluster’s port 
   const conflictingPlan = await planWithZooKeeperPort(port);
   expect(conflictingPlan.ports.zookeeper).toBeUndefined();
   expect(zooKeeperLine(conflictingPlan.closed, port)).toMatchInlineSnapshot(
-    `"disabled for ZooKeeper's clients: port <port> is in use; to enable, use --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper clients: port <port> is in use; to enable, use --zookeeper-port <free>"`,
   );
   expect(zooKeeperLine((await planWithZooKeeperPort(0)).closed, 0)).toMatchInlineSnapshot(
-    `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper clients: port <port> is not a valid port; to enable, use --zookeeper-port <free>"`,
   );
   // Regression test: the search for a free port used to loop forever when it started above 65535.
   const { closed: outOfRangeLines } = await planWithZooKeeperPort(70_000);
   expect(outOfRangeLines).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
   expect(zooKeeperLine(outOfRangeLines, 70_000)).toMatchInlineSnapshot(
-    `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper clients: port <port> is not a valid port; to enable, use --zookeeper-port <free>"`,
   );
 });
 
@@ -122,14 +122,14 @@ test('when two listeners of a local cluster would share a port, the explicitly r
   expect(ports).toMatchObject({ eureka: occupiedPort + 1 });
   expect(ports.zookeeper).toBeUndefined();
   expect(zooKeeperLine(closed, occupiedPort + 1)).toMatchInlineSnapshot(
-    `"disabled for ZooKeeper's clients: port <port> is already used by this cluster; to enable, use --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper clients: port <port> is already used by this cluster; to enable, use --zookeeper-port <free>"`,
   );
   const conflictingPlan = planCompatPorts(
     { members: 1, basePort: BASE_PORT },
     { zookeeper: BASE_PORT },
   );
   await expect(conflictingPlan).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[UsageError: port 8655, for ZooKeeper's clients, is already used by this cluster]`,
+    `[UsageError: port 8655, for ZooKeeper clients, is already used by this cluster]`,
   );
 });
 

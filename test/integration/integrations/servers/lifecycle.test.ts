@@ -239,10 +239,10 @@ describe('invalid arguments to serve', () => {
     onTestFinished(() => void server.close());
     await until(() => server.listening, 'listening');
     await expect(stage.serve('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
-      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+      `[RollcallError: INVALID_ARGUMENT: the server is not listening on a TCP port; a Unix socket cannot be registered]`,
     );
     await expect(stage.client.register('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
-      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+      `[RollcallError: INVALID_ARGUMENT: the server is not listening on a TCP port; a Unix socket cannot be registered]`,
     );
   });
 
