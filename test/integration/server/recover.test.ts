@@ -201,17 +201,10 @@ test('recovery rebuilds a damaged state from the log, and falls back to the chec
   const owners = ['.', 'identity.json'].map((name) => statSync(join(recoveredDir, name)).uid);
   expect(owners).toEqual(isRoot ? [1234, 1234] : [process.getuid?.(), process.getuid?.()]);
   expect(await countNodes('from-log')).toBe(30);
-<<<<<<< HEAD
   const { selected } = await recover([lostLog], 'from-state');
   expect(selected.last.index).toBe(20);
   expect(redact(selected.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
-    `"log segment 1: no frame at <offset>"`,
-=======
-  const { taken } = await recover([lostLog], 'from-state');
-  expect(taken.last.index).toBe(20);
-  expect(redact(taken.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
     `"log segment 1: no valid frame header at offset <offset>"`,
->>>>>>> 803ba641 (Update the snapshots of integration tests to the new messages)
   );
   expect(await countNodes('from-state')).toBe(20);
   expect((await recover([lostLog, lostState], 'from-both')).selected.directory).toBe(lostState);
