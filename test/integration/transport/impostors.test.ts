@@ -120,7 +120,7 @@ it('a checkpoint is served only to an authenticated peer that is a known member'
   };
   expect(await fetch('b')).toMatchObject({ value: { done: true } });
   await expect(fetch('c')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: UNAVAILABLE: checkpoint transfer: c is not a member of this cluster]`,
+    `[RollcallError: UNAVAILABLE: checkpoint transfer failed: c is not a member of this cluster]`,
   );
   expect(a.recorder.requests).toHaveLength(1);
 });

@@ -115,7 +115,7 @@ describe('TCP probe', () => {
 
   it('a TCP probe fails immediately when its signal is already aborted', async () => {
     const port = await startUnresponsiveServer();
-    expect(await probe(target(port), AbortSignal.abort())).toMatchInlineSnapshot(`"given up"`);
+    expect(await probe(target(port), AbortSignal.abort())).toMatchInlineSnapshot(`"aborted"`);
   });
 });
 

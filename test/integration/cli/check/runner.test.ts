@@ -151,7 +151,7 @@ it('the check runner logs each new failure reason once, in both STARTING and DOW
   status = 503;
   await waitForLogLine('DOWN', '503');
   expect(registration.logLines.at(-1)).toMatchInlineSnapshot(
-    `"is still DOWN: health check fails: answered with status 503"`,
+    `"is still DOWN: health check fails: responded with status 503"`,
   );
   expect(registration.logLines).toHaveLength(5);
 });

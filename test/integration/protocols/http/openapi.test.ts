@@ -49,7 +49,7 @@ test('the OpenAPI document is valid and includes field descriptions', async () =
   expect(valid).toBe(true);
   const { schemas } = document.components;
   expect(schemas.Instance.properties.incarnation.description).toMatchInlineSnapshot(
-    `"Revision of the latest claim: a fencing token."`,
+    `"Revision at which the instance ID was last claimed by a registration. Usable as a fencing token."`,
   );
 });
 
