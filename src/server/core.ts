@@ -537,18 +537,30 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     digestMarkers.applied(revision, clock.nowMs());
     integrity.onMarkerApplied(revision);
   };
-  const eventConsumers = { watches, counts, routing, recent, leading };
-  const applierDeps = {
-    ...eventConsumers,
-    state,
-    changes,
-    reads,
-    sessions,
-    authorizer,
-    onLeaderCommandApplied,
-  };
+  const eventConsumers = { watches, counts, routing, recent, leading, onLeaderCommandApplied };
+  const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer };
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
-  const { status } = core;
+  return {
+    ...base,
+    ...createMembershipComponents(options, core, base, upgrades),
+    clients,
+    applier,
+    leading,
+    digestMarkers,
+    quarantine,
+    integrity,
+    leadership,
+    upgrades,
+  };
+}
+
+/** Creates the components that forward membership requests to the leader and handle them there. */
+function createMembershipComponents(
+  { self, boot, tuning, clock }: CoreOptions,
+  { status }: CoreCallbacks,
+  { raft, peers, state, outgoing }: ReturnType<typeof createBaseParts>,
+  upgrades: ClusterUpgrades,
+) {
   const upgrade: MembershipChangesDeps['upgrade'] = (request, respond) =>
     upgrades.handleRequest(request, respond);
   const membershipDeps = { raft, peers, state, clock, outgoing, status, upgrade };
@@ -557,22 +569,10 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     { self, boot },
     { raft, peers, clock, outgoing },
   );
-  return {
-    ...base,
-    clients,
-    applier,
-    leading,
-    digestMarkers,
-    quarantine,
-    integrity,
-    leadership,
-    memberChanges,
-    membershipForwarder,
-    upgrades,
-  };
+  return { memberChanges, membershipForwarder };
 }
 
-/** Creates the parts that need no reference to a part that `joinParts` creates later. */
+/** Creates the components that depend on none that `createComponents` creates later. */
 function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock } = options;
   const state = { tree: options.tree };
