@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { encodeHello } from '../../../src/codec/peer.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
@@ -80,7 +81,9 @@ const NOOP_HANDLER: LinkReaderHandler = {
   onAck: () => {},
   end: () => {},
 };
-const HELLO = encodeFrame('hello', [Uint8Array.of(0, 1, 97, 0, 1)]);
+const HELLO = encodeFrame('hello', [
+  encodeHello({ history: undefined, memberId: A, name: 'a', protocolVersion: 1, proof: '' }),
+]);
 
 function createReaderAfterHello(handler: Partial<LinkReaderHandler> = {}): LinkReader {
   const linkReader = new LinkReader({ ...NOOP_HANDLER, ...handler });
