@@ -57,11 +57,11 @@ test('a lagging member catches up and then admits a client that was just granted
   const call = {
     header: () => undefined,
     getPeer: () => '10.0.0.7:1',
-    proven: [],
+    authenticatedIdentities: [],
     isOver: false,
-    wait() {},
-    proceed() {},
-    known: () => true,
+    pause() {},
+    resume() {},
+    markAuthorized: () => true,
   };
   const handler = () => unauthorizedResults.push(access.hasNoRole(['ip:10.0.0.7']));
   withAuthentication(handler, context as unknown as GrpcContext)(call as never);

@@ -3,7 +3,7 @@
  * fires by hand.
  */
 import { expect, test } from 'vitest';
-import { sleep, withTimeout } from '../../../../src/lib/time/timeout.js';
+import { sleep as virtualSleep, withTimeout } from '../../../../src/lib/time/timeout.js';
 
 class ManualTimers {
   readonly callbacks = new Set<() => void>();
@@ -21,13 +21,13 @@ class ManualTimers {
 test('a pause ends on its timer or on abort, even with an already aborted signal, and leaks no timer', async () => {
   const timers = new ManualTimers();
   const controller = new AbortController();
-  const pauses = [sleep(timers, 1), sleep(timers, 1, controller.signal)];
+  const pauses = [virtualSleep(timers, 1), virtualSleep(timers, 1, controller.signal)];
   timers.fire();
   await Promise.all(pauses);
-  const abortedPause = sleep(timers, 1, controller.signal);
+  const abortedPause = virtualSleep(timers, 1, controller.signal);
   controller.abort();
   await abortedPause;
-  await sleep(timers, 1, controller.signal);
+  await virtualSleep(timers, 1, controller.signal);
   expect(timers.callbacks.size).toBe(0);
 });
 

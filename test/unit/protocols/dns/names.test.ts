@@ -13,7 +13,7 @@ function createServiceIndex(...services: string[]): ServiceIndex {
 }
 
 const EMPTY_NON_TERMINAL = { type: 'place' };
-const serviceLookup = (choice = '', service = 'web') => ({ type: 'service', service, choice });
+const serviceLookup = (selector = '', service = 'web') => ({ type: 'service', service, selector });
 
 test.each([
   ['', EMPTY_NON_TERMINAL],

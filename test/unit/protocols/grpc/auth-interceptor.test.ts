@@ -40,9 +40,9 @@ test('a stream with a one-year token is closed after exactly one year, despite t
     header: (name: string) =>
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
     getPeer: () => '10.0.0.7:1',
-    proven: [],
-    prove: () => {},
-    known: () => true,
+    authenticatedIdentities: [],
+    addIdentity: () => {},
+    markAuthorized: () => true,
   });
   call.on('error', ({ code }) => streamErrors.push([nowMs / DAY_MS, code]));
   withAuthentication(() => undefined, grpcContext as unknown as GrpcContext)(call as never);
@@ -73,9 +73,9 @@ test('the token of a stream is revalidated only when an access rule has changed'
     header: (name: string) =>
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
     getPeer: () => '10.0.0.7:1',
-    proven: [],
-    prove: () => {},
-    known: () => true,
+    authenticatedIdentities: [],
+    addIdentity: () => {},
+    markAuthorized: () => true,
   });
   const grpcContext = { service: { access }, deps, tokenAuthenticator, ticker: { add } };
   withAuthentication(() => undefined, grpcContext as unknown as GrpcContext)(call as never);
