@@ -125,7 +125,7 @@ test("a rollout's step status explains what is blocking the promotion", () => {
     [
       "new version: 0 of 900 calls failed (0 %), 33 % 4xx, median 10 ms",
       "old version: 0 of 27000 calls failed (0 %), 0 % 4xx, median 10 ms",
-      "promotion waits: the new version returns more 4xx according to 1 of 3 identities, which is not enough for a rollback yet",
+      "promotion blocked: the new version returns more 4xx according to 1 of 3 identities, which is not enough for a rollback yet",
     ]
   `);
   expect(lines([healthy, healthy]).slice(2)).toEqual([]);

@@ -40,7 +40,7 @@ describe('formatting instance events as text lines', () => {
     const lines = formatter.describe({ ...base, type: 'snapshot', instances }, 'now');
     expect(lines).toHaveLength(3);
     expect(lines[0]).toMatchInlineSnapshot(
-      `"now      roll   web            2 instances              rev 9"`,
+      `"now      list   web            2 instances              rev 9"`,
     );
     expect(lines[1]).toContain('127.0.0.1:41873 STARTING');
   });
@@ -49,7 +49,7 @@ describe('formatting instance events as text lines', () => {
     const formatter = new InstanceEventFormatter('web');
     const resyncSnapshot = { ...base, type: 'snapshot', instances: [], resync: true } as const;
     expect(formatter.describe(resyncSnapshot, 'now')[0]).toMatchInlineSnapshot(
-      `"now      roll   web            0 instances, after a gap rev 9"`,
+      `"now      list   web            0 instances, after a resync rev 9"`,
     );
     const stale = { time: 0, revision: 9, type: 'stale', ageMs: 1600 } as const;
     expect(formatter.describe(stale, 'now')[0]).toMatchInlineSnapshot(
@@ -63,7 +63,7 @@ describe('formatting instance events as text lines', () => {
     expect(formatter.describe(live, 'now')).toEqual([]);
     formatter.describe({ time: 0, revision: 9, type: 'stale', ageMs: 1600 }, 'now');
     expect(formatter.describe(live, 'now')[0]).toMatchInlineSnapshot(
-      `"now      live   web            current again            rev 9"`,
+      `"now      live   web            up to date again         rev 9"`,
     );
     expect(formatter.describe(live, 'now')).toEqual([]);
   });

@@ -56,8 +56,10 @@ describe('impact of an operator action', () => {
   it('the impact of closing a session counts its nodes and the instances among them', () => {
     const paths = ['/services/web/a', '/services/web', '/locks/x', '/services/web/a/deep'];
     expect(toInstanceNames(paths)).toEqual([{ service: 'web', id: 'a' }]);
-    expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, including 1 instance"`);
-    expect(describeRemovedNodes(1, 0)).toMatchInlineSnapshot(`"1 node goes"`);
+    expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(
+      `"3 nodes deleted, including 1 instance"`,
+    );
+    expect(describeRemovedNodes(1, 0)).toMatchInlineSnapshot(`"1 node deleted"`);
     expect(describeRemovedNodes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });
 
@@ -118,7 +120,7 @@ describe('service summary', () => {
     expect(describeStates([])).toMatchInlineSnapshot(`"none"`);
     const departures = [departure({ id: 'b' }), departure({ reason: 'closed' }), departure({})];
     expect(describeDepartures(departures, NOW)).toMatchInlineSnapshot(
-      `"2 expired, 1 closed; the latest a 3m20s ago: see \`rollcall why web/a\`"`,
+      `"2 expired, 1 closed; most recently a, 3m20s ago: see \`rollcall why web/a\`"`,
     );
     expect(describeDepartures([], NOW)).toMatchInlineSnapshot(`"none recorded"`);
   });

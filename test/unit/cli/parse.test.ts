@@ -35,7 +35,7 @@ describe('CLI option parsers', () => {
 
   it('rejects a misspelled balancing policy and suggests the closest name', () => {
     expect(() => parsePolicy('rund-robin')).toThrowErrorMatchingInlineSnapshot(
-      `[InvalidArgumentError: Expected a policy: there is no policy rund-robin; did you mean round-robin?]`,
+      `[InvalidArgumentError: Expected a policy: unknown policy rund-robin; did you mean round-robin?]`,
     );
   });
 

@@ -92,7 +92,7 @@ describe('rejected split changes', () => {
     const downService = makeService({ 8: 2 }, { state: 'DOWN' });
     expect(() =>
       applySplitSteps(downService, setVersionWeight('version=8', 5)),
-    ).toThrowErrorMatchingInlineSnapshot(`[Exit: no server of web with the tag version=8 is UP]`);
+    ).toThrowErrorMatchingInlineSnapshot(`[Exit: no instance of web with the tag version=8 is UP]`);
   });
 
   test.each([
@@ -141,7 +141,7 @@ test('the error for an unknown service explains that a service exists once its f
   const { message, hint } = await readServiceSnapshot(client, 'shop').catch((error) => error);
   expect({ message, hint }).toMatchInlineSnapshot(`
     {
-      "hint": "list them with \`rollcall services\`; a new one is there once its first server has registered",
+      "hint": "list services with \`rollcall services\`; a service appears once its first server has registered",
       "message": "service 'shop' not found",
     }
   `);

@@ -30,11 +30,11 @@ it('warns about a certificate that expires within two weeks and shows the renewa
   expect(certificateWarning(13)).toMatchInlineSnapshot(`
     {
       "hint": "renew it, for example with \`rollcall cert member r1 --renew\`",
-      "what": "its certificate ends on 2027-01-04",
+      "message": "its certificate expires on 2027-01-04",
     }
   `);
   expect(certificateWarning(-1)?.message).toMatchInlineSnapshot(
-    `"its certificate has ended on 2026-12-21"`,
+    `"its certificate expired on 2026-12-21"`,
   );
   expect(findCertificateIssue({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
 });

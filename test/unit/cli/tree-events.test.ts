@@ -65,7 +65,7 @@ describe('tree events as text lines', () => {
   it('a snapshot is printed with its nodes, and flagged when it is a resync after missed events', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [node('/a', 'x')] } as const;
     const [header, line] = formatEvents([{ ...snapshot, resync: true }]);
-    expect(header).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
+    expect(header).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a resync  rev 12"`);
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
 

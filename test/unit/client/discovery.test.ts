@@ -139,7 +139,7 @@ describe('discovery view', () => {
     );
     for (const [i, item] of nonUpNodes.entries()) watch.receive(event(7 + i, 2, item));
     expect(() => discovery.pick()).toThrowErrorMatchingInlineSnapshot(
-      `[RollcallError: NO_INSTANCE: s: no instance is registered]`,
+      `[RollcallError: NO_INSTANCE: s: no instances are registered]`,
     );
   });
 });

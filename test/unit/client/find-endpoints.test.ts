@@ -21,7 +21,7 @@ test('ignores a world-writable endpoint file, and reports the reason and a hint'
   expect(find()).toBe(DEFAULT_ENDPOINT);
   expect(reasons).toEqual([mentioning(file, 'ROLLCALL_ENDPOINTS')]);
   expect(redact(reasons[0]!, { file })).toMatchInlineSnapshot(
-    `"ignored <file>: others may write to <file>. To use its endpoints anyway, set ROLLCALL_ENDPOINTS"`,
+    `"ignored <file>: <file> is writable by other users. To use its endpoints anyway, set ROLLCALL_ENDPOINTS"`,
   );
 });
 

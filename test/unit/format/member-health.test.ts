@@ -28,7 +28,7 @@ const BASE_STATUS = {
 const UNREACHABLE = { role: 'unreachable' };
 
 /** Matches hints that would disrupt a working member. */
-const DISRUPTIVE_HINT = /restart|empty|recover|end that/;
+const DISRUPTIVE_HINT = /restart|empty|recover|stop that/;
 
 /** Builds the view of a member. By default it is r3, a healthy follower of r1. */
 function makeMemberView(
@@ -75,7 +75,7 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
   ['follows another leader', makeMemberView({}, { leader: 'r2' }), 'not following'],
   [
     'belongs to another cluster',
-    makeViewWithoutSelfReport({ ...UNREACHABLE, address: 'there:1' }, { stranger: 'c2' }),
+    makeViewWithoutSelfReport({ ...UNREACHABLE, address: 'there:1' }, { otherClusterId: 'c2' }),
     'not following',
   ],
   ['lost its leader', makeMemberView({}, { hasQuorum: false }), 'not following'],
@@ -139,7 +139,7 @@ it('hints based on a member without quorum never suggest restarting or wiping an
     `"r1 has no quorum, so writes and consistent reads are unavailable through it"`,
   );
   expect(hint).toMatchInlineSnapshot(
-    `"see on their machines whether they run, and start those that do not: r3, r3, not heard by r1; only if the disks of most members are lost, see \`rollcall recover --help\`"`,
+    `"check that these members are running, and start any that are not: r3, r3 (unreachable from r1); only if most members have lost their disks, see \`rollcall recover --help\`"`,
   );
   expect(hint).not.toMatch(/restart|empty/);
   expect(
@@ -176,7 +176,7 @@ it('the version summary names the members that block a cluster version upgrade, 
     `"0.1.0, cluster version 3 until these members are upgraded too: r2"`,
   );
   expect(describeVersions([4, 4, 4])).toMatchInlineSnapshot(
-    `"0.1.0, cluster version 3; all know the next: \`rollcall upgrade\` raises it; no member can go back to an older build then"`,
+    `"0.1.0, cluster version 3; all members support the next version: \`rollcall upgrade\` raises it, after which no member can be downgraded"`,
   );
   expect(describeVersions([4, 4, 4], true)).toMatchInlineSnapshot(
     `"0.1.0, cluster version 3, about to be raised"`,
@@ -250,17 +250,15 @@ it('the summary shows the failure tolerance of the cluster and lists non-voting 
   const allMembers = [...voters, makeMemberView({ name: 'r4', voter: false, role: 'learner' })];
   const describeTolerance = (targetVoters: number, rows = allMembers) =>
     describeFailures({ ...BASE_STATUS, targetVoters }, rows);
-  expect(describeTolerance(0)).toMatchInlineSnapshot(
-    `"survives 1 member failure; r4 without a vote"`,
-  );
+  expect(describeTolerance(0)).toMatchInlineSnapshot(`"survives 1 member failure; non-voting: r4"`);
   expect(describeTolerance(5)).toMatchInlineSnapshot(
-    `"survives 1 member failure; 3 voters, target 5; r4 without a vote"`,
+    `"survives 1 member failure; 3 voters, target 5; non-voting: r4"`,
   );
   const dead = makeViewWithoutSelfReport({ ...UNREACHABLE, voter: true });
   expect(describeTolerance(3, [...voters.slice(0, 2), dead])).toMatchInlineSnapshot(
     `"one more failure stops writes"`,
   );
-  expect(describeRole(allMembers[3]!)).toMatchInlineSnapshot(`"learns from r1"`);
+  expect(describeRole(allMembers[3]!)).toMatchInlineSnapshot(`"learner of r1"`);
 });
 
 it('without a leader, the summary shows how many voters respond', () => {
@@ -276,10 +274,10 @@ it('without a leader, the summary shows how many voters respond', () => {
       rows,
     );
   expect(describeTolerance([voters[0]!, ...dead])).toMatchInlineSnapshot(
-    `"no writes through r1: 1 of 3 voters answers"`,
+    `"no writes through r1: 1 of 3 voters responds"`,
   );
   expect(describeTolerance(voters)).toMatchInlineSnapshot(
-    `"no quorum: 3 of 3 voters are reachable, and they have no leader"`,
+    `"no writes: 3 of 3 voters respond, and they have no leader"`,
   );
 });
 

@@ -43,7 +43,7 @@ test('the log buffer omits a field whose value already appears in the message', 
   });
   reportDenial({ identities: who.split(' '), reason, isRefused: true });
   expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
-    `"refused: token:shop does not have the permission "write /x" (identities ip:10.0.0.7 token:shop)"`,
+    `"access denied: token:shop does not have the permission "write /x" (identities ip:10.0.0.7 token:shop)"`,
   );
 });
 

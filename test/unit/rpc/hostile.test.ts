@@ -64,7 +64,7 @@ describe('decoding malicious protobuf input', () => {
       `[RangeError: field 1 has unexpected wire type 0]`,
     );
     expect(() => decode('GetRequest', 0x00, 0x01)).toThrowErrorMatchingInlineSnapshot(
-      `[RangeError: field 0 at 1]`,
+      `[RangeError: invalid field number 0 at offset 1]`,
     );
     expect(decode('InstanceFilter', 0x1a, 2, 1, 2)).toMatchObject({ states: [1, 2] });
     expect(decode('InstanceFilter', 0x18, 1, 0x18, 2)).toMatchObject({ states: [1, 2] });

@@ -38,10 +38,10 @@ describe('invalid TLS files are rejected with a hint', () => {
   it('rejects TLS files that are missing, empty, too large or of the wrong kind', async () => {
     expect(
       await getRejectionMessage(read({ cert: join(certDir.path, 'none') })),
-    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/none is not there"`);
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/none does not exist"`);
     const [cert, key] = [join(certDir.path, 'r1.crt'), join(certDir.path, 'r1.key')];
     expect(await getRejectionMessage(read({ cert, key }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/r1.crt is not there; <dir>/r1.key is not there"`,
+      `"INVALID_ARGUMENT: <dir>/r1.crt does not exist; <dir>/r1.key does not exist"`,
     );
     expect(await getRejectionMessage(read({ key: certDir.path }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir> is not a file"`,
@@ -67,7 +67,7 @@ describe('invalid TLS files are rejected with a hint', () => {
       await getRejectionMessage(
         read({ cert: certDir.write('cut', corruptPem(memberKeyPair.cert)) }),
       ),
-    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is damaged"`);
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is corrupt"`);
     expect(
       await getRejectionMessage(read({ key: certDir.write('cut', corruptPem(memberKeyPair.key)) })),
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the private key is corrupt"`);
@@ -77,7 +77,7 @@ describe('invalid TLS files are rejected with a hint', () => {
     const otherPair = await issueMemberCertificate(ca, 'r1');
     const key = certDir.write('other.key', otherPair.key);
     expect(await getRejectionMessage(read({ key }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/other.key is not the key of <dir>/own.crt: take both from the same renewal"`,
+      `"INVALID_ARGUMENT: private key <dir>/other.key does not match <dir>/own.crt: use both files from the same renewal"`,
     );
   });
 

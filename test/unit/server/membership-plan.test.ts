@@ -201,7 +201,7 @@ test('an even or out-of-range voter target is rejected, and promoting beyond the
     expect(planVoters(makeCluster(setup), count)).toMatchObject({ code: 'INVALID_ARGUMENT' });
   const plan = planVoters(makeCluster(setup), 5);
   expect(getPlanText(plan)).toMatchInlineSnapshot(
-    `"the target is 5 voters: 2 more will be promoted, two at a time once they have caught up; learners now: r4: 3 voters with a quorum of 2; survives 1 member failure"`,
+    `"the target is 5 voters: 2 more will be promoted, two at a time once they have caught up; current learners: r4: 3 voters with a quorum of 2; survives 1 member failure"`,
   );
   expect(plan).toMatchObject({
     next: { target: 5, change: { action: 'memberVoters', subject: '5' } },

@@ -162,7 +162,9 @@ describe('a client in a namespace', () => {
     };
     expect(responsesIn('b')).toBe(responsesIn('c').replaceAll(/\bc\b/g, 'b'));
     const denial = /[^"]*(?:\\")?\bb\b(?:\\.|[^"])*/.exec(responsesIn('b'))![0];
-    expect(denial).toMatchInlineSnapshot(`"there is no namespace \\"b\\" for cert:ann"`);
+    expect(denial).toMatchInlineSnapshot(
+      `"namespace \\"b\\" does not exist or is not accessible to cert:ann"`,
+    );
     expect(responsesIn('a')).not.toContain(denial.replace(/\bb\b/, 'a'));
   });
 

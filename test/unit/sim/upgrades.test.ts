@@ -80,7 +80,7 @@ test('a cluster upgrade is rejected, naming the member, while one runs an older 
   await cluster.advance(4_000);
   const { text } = await requestUpgrade(cluster);
   expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
-    `"not all members support cluster version <version>: r3 is not responding; upgrade, start or remove them first"`,
+    `"not all members support cluster version <version>: r3 is unreachable; upgrade, start or remove them first"`,
   );
   expect(versions(cluster).slice(0, 2)).toEqual([CURRENT, CURRENT]);
 });

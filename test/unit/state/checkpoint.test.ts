@@ -363,7 +363,7 @@ it('access rules are restored unchanged from a checkpoint', () => {
   expect(rbac.rules()).toEqual(driver.tree.rbac.rules());
   expect(rbac.authorize(['cert:ann'], 'read', '/services/web-1')).toEqual({
     isAllowed: true,
-    reason: 'cert:ann has role dev, which may read web-*',
+    reason: 'cert:ann has role dev, which grants "read web-*"',
   });
 });
 

@@ -86,7 +86,7 @@ describe('a quota', () => {
     const outcome = withQuota({ nodes: 3 }).execute(create('/q/c'));
     expect(outcome).toMatchObject({ code: 'QUOTA_EXCEEDED' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
-      `"/q/c: /q holds 3 nodes and 5 bytes, its quota is 3 nodes and any bytes"`,
+      `"/q/c: /q contains 3 nodes and 5 bytes, its quota is 3 nodes and unlimited bytes"`,
     );
   });
 

@@ -303,7 +303,9 @@ describe('quarantine', () => {
   it('a quarantine survives restarts, keeps the damaged files, and ends when it is lifted', async () => {
     const disk = await createDamagedDisk();
     const first = await openTestWal(disk);
-    expect(first.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 512"`);
+    expect(first.recovered.damage).toMatchInlineSnapshot(
+      `"log segment 1: no valid frame header at offset 512"`,
+    );
     expect(await disk.list()).toContain('damaged-log-000000000001.wal');
     await first.log.reset(makeSnapshotMeta(100, 3), 'state-1');
     await first.log.append({ runs: [makeBatch(101, 2, 3)], hardState: makeHardState(4) });
@@ -379,7 +381,7 @@ describe('quarantine', () => {
     const disk = await diskWith(name, bytes);
     const { recovered } = await openTestWal(disk, { memberId: '0000000000000009' as never });
     expect(recovered.damage).toMatchInlineSnapshot(
-      `"log segment 1: segment of another member at 0"`,
+      `"log segment 1: segment of another member at offset 0"`,
     );
   });
 });

@@ -115,7 +115,9 @@ describe('storage', () => {
     machine.disk.overwrite('log-000000000001.wal', bytes);
     const second = await openMemory(machine);
     const opened = await second.openLog();
-    expect(opened.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 1024"`);
+    expect(opened.recovered.damage).toMatchInlineSnapshot(
+      `"log segment 1: no valid frame header at offset 1024"`,
+    );
     expect(opened.recovered).toMatchObject({
       base: createMeta(8).snapshot,
       hardState: makeHardState(3),

@@ -176,10 +176,10 @@ describe('the write-ahead log', () => {
     expect(() =>
       log.append({ truncateFrom: asIndex(9), runs: [] }),
     ).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: invalid log operation: truncation from 9 behind the end]`,
+      `[AssertionError: invalid log operation: truncation from index 9 is past the end of the log]`,
     );
     await expect(log.trim(makeSnapshotMeta(4, 2))).rejects.toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: invalid log operation: base 4 past 3]`,
+      `[AssertionError: invalid log operation: new base 4 is past last index 3]`,
     );
   });
 

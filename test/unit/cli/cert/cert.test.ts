@@ -69,10 +69,10 @@ it('refuses to overwrite existing certificate files and leaves no partial output
     `"<dir>/r1.key already exists"`,
   );
   expect(await getFailureMessage('member', 'ca', '--renew')).toMatchInlineSnapshot(
-    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+    `"<dir>/ca.crt was not issued to rollcall://demo/member/ca"`,
   );
   expect(await getFailureMessage('member', 'ca', '--renew', '--host', 'a')).toMatchInlineSnapshot(
-    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+    `"<dir>/ca.crt was not issued to rollcall://demo/member/ca"`,
   );
   folder.write('certs/r5.crt', 'mine');
   expect(await getFailureMessage('member', 'r5')).toMatchInlineSnapshot(
@@ -102,7 +102,7 @@ it('creates a certificate shared by all members only when --any is given explici
   expect(
     redact(created, { dir, date: /[A-Z][a-z]{2} +\d+ [\d:]{8} \d{4} GMT/g }),
   ).toMatchInlineSnapshot(`
-    "<dir>/any.crt, <dir>/any.key: each member of cluster demo, until <date>
+    "<dir>/any.crt, <dir>/any.key: any member of cluster demo, valid until <date>
     "
   `);
   expect(await cert('show', pathOf('any.crt'))).toMatch(/^member +any\b.*\bdemo$/m);

@@ -107,7 +107,7 @@ it('reports no findings for a healthy cluster and lists the checks that passed',
   expect(formatReport(healthyCluster, [], (text) => text)).toMatchInlineSnapshot(`
     [
       "ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access",
-      "3 members examined: 0 findings",
+      "3 members diagnosed: 0 findings",
     ]
   `);
 });
@@ -171,7 +171,7 @@ it('reports one finding, and no machine check as ok, when diagnostics are denied
   expect(formatReport(cluster, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, clocks, versions, certificates, access",
-      "0 of 3 members examined, without r1, r2, r3: 1 finding",
+      "0 of 3 members diagnosed, without r1, r2, r3: 1 finding",
     ]
   `);
 });
@@ -232,8 +232,8 @@ it('reports a reachable member without diagnostics as a warning, and excludes it
   ).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, versions, access",
-      "ok       of r1, r2: ports, disk, files, memory, load, clocks, certificates",
-      "2 of 3 members examined, without r3: 1 finding",
+      "ok       on r1, r2: ports, disk, files, memory, load, clocks, certificates",
+      "2 of 3 members diagnosed, without r3: 1 finding",
     ]
   `);
 });

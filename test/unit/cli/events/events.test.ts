@@ -110,7 +110,7 @@ describe('merging the events of several members', () => {
     );
     expect(past(...pausedMembers, runningMember).map(describeEvent)).toMatchInlineSnapshot(`
       [
-        "r3 leads, term 4, after 14s without a leader",
+        "r3 is leader, term 4, after 14s without a leader",
       ]
     `);
   });
@@ -132,8 +132,8 @@ describe('merging the events of several members', () => {
       events.filter(({ type }) => type === 'leader').map(describeEvent),
     ).toMatchInlineSnapshot(`
       [
-        "r2 leads, term 2, after 300ms without a leader",
-        "r3: r2 leads, term 2, after 23s without a leader",
+        "r2 is leader, term 2, after 300ms without a leader",
+        "r3: r2 is leader, term 2, after 23s without a leader",
       ]
     `);
   });
@@ -288,7 +288,7 @@ describe('event descriptions', () => {
 
   it('a leader change is described with the preceding leaderless duration', () => {
     expect(describeEvent(leaderEvent('r2', 8, NOW, 620))).toMatchInlineSnapshot(
-      `"r2 leads, term 8, after 620ms without a leader"`,
+      `"r2 is leader, term 8, after 620ms without a leader"`,
     );
   });
 });

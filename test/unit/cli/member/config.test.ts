@@ -193,7 +193,7 @@ test('listening on a non-loopback address without TLS requires --insecure', () =
   expect(getOptions({ ...tls, listen: '::', tls: 'prefer' }).exposed).toContain('peer');
   expect(getErrors({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toMatchInlineSnapshot(`
     [
-      "--tls-ca needs --tls-cert and --tls-key as well",
+      "--tls-ca also requires --tls-cert and --tls-key",
     ]
   `);
   for (const listen of ['127.0.0.1', '127.1.2.3', '::1', 'localhost']) {

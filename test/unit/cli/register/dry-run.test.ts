@@ -50,7 +50,7 @@ describe('dry run of a registration', () => {
       override: { action: 'drain', ...overrideFields },
     } as const;
     expect(describePreview(response, SPEC, undefined)).toMatchInlineSnapshot(
-      `"it would be registered; it would show DRAINING: drained by ann (upgrade)"`,
+      `"it would be registered; it would be DRAINING: drained by ann (upgrade)"`,
     );
   });
 });

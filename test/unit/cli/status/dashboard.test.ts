@@ -41,7 +41,7 @@ test('request rate and CPU usage are computed since the previous refresh, and om
   const previousStatus = makeStatus(makeCounters(10_000, 5_000, 1_000));
   const lines = renderStatus(makeStatus(makeCounters(12_000, 5_300, 2_000)), previousStatus);
   expect(lines[0]).toMatchInlineSnapshot(
-    `"r1 leads, term 4; one more failure stops writes   14:05:31"`,
+    `"leader r1, term 4; one more failure stops writes   14:05:31"`,
   );
   expect(lines[3]).toMatch(/ 150 +12ms +50%$/);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
@@ -54,17 +54,17 @@ test('request rate and CPU usage are computed since the previous refresh, and om
 test('the dashboard shows service health as unknown when there is no quorum', () => {
   const lines = renderStatus(makeStatus({ hasQuorum: false }, { unhealthy: undefined }), undefined);
   expect(lines[0]).toMatchInlineSnapshot(
-    `"no quorum; no writes: 1 of 1 voters answers, and they have no leader   14:05:31"`,
+    `"no quorum; no writes: 1 of 1 voters responds, and they have no leader   14:05:31"`,
   );
   expect(lines.find((line) => line.startsWith('services'))).toMatchInlineSnapshot(
-    `"services not known now"`,
+    `"services unknown"`,
   );
 });
 
 test('the dashboard shows caller counts as unknown, not as zero, when they are unavailable', () => {
   const lines = renderStatus(makeStatus(makeCounters(1, 1, 1), { callers: undefined }), undefined);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
-    `"callers  not known now"`,
+    `"callers  unknown"`,
   );
 });
 

@@ -19,9 +19,9 @@ test('lists each instance that left and has not returned once, most recent first
   expect(lines).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; 2 others left:",
-      "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session 0x14c, last attached through r2).",
+      "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session 0x14c, last attached through r2).",
       "web/b left 1m20s ago (14:04:11): its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
-      "What to do about one: \`rollcall why web/a\`.",
+      "For details and hints, run \`rollcall why web/a\`.",
     ]
   `);
 });
@@ -50,8 +50,8 @@ test('lists only the ten most recent of many departures and points to `rollcall 
   expect(lines[1]).toMatch(/^web\/i49 /);
   expect(lines.slice(11)).toMatchInlineSnapshot(`
     [
-      "40 more left, the first 1m30s ago (14:04:01): \`rollcall events\` says what they have in common.",
-      "What to do about one: \`rollcall why web/i49\`.",
+      "40 more left, the first 1m30s ago (14:04:01): \`rollcall events\` shows what they have in common.",
+      "For details and hints, run \`rollcall why web/i49\`.",
     ]
   `);
 });

@@ -102,7 +102,7 @@ describe('an instance that left', () => {
     const lines = describeWhy(makeWhyInput({ departures: [lastDeparture] }), NOW);
     expect(lines[1]).toContain('abducted');
     expect(lines[3]).toMatchInlineSnapshot(
-      `"Advice: the member is newer than this CLI: upgrade the CLI."`,
+      `"Hint: the member is newer than this CLI: upgrade the CLI."`,
     );
   });
 
@@ -138,7 +138,7 @@ describe('an instance that left', () => {
       `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered again from the same address and port."`,
     );
     expect(lines.at(-1)).toMatchInlineSnapshot(
-      `"Advice: this is normal if its process was restarted, or could not reach the cluster for longer than its session timeout."`,
+      `"Hint: this is normal if its process was restarted, or could not reach the cluster for longer than its session timeout."`,
     );
   });
 
@@ -149,9 +149,9 @@ describe('an instance that left', () => {
     expect(lines).toMatchInlineSnapshot(`
       [
         "web/a is registered: UP at 127.0.0.1:41873, for 8m20s (since 13:57:11), revision 4000; session 0x190.",
-        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took its id.",
+        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took over its id.",
         "It kept its position in the join order.",
-        "Advice: two processes use the id a: if both should run, give each its own with --id.",
+        "Hint: two processes use the id a: if both should run, give each its own with --id.",
       ]
     `);
   });
@@ -166,7 +166,7 @@ describe('an instance that left', () => {
         "web/a is not registered.",
         "It left 1m40s ago (14:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
+        "Hint: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
         "It is flapping: it left 3 times within 50m (2 expired, 1 disconnected).",
       ]
     `);
@@ -180,9 +180,9 @@ describe('an instance that left', () => {
     ).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
-        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took its id.",
+        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took over its id.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: two processes use the id a: if both should run, give each its own with --id.",
+        "Hint: two processes use the id a: if both should run, give each its own with --id.",
       ]
     `);
     const oldDepartures = departures.map((recentDeparture) => ({
@@ -194,7 +194,7 @@ describe('an instance that left', () => {
         "web/a is not registered.",
         "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
+        "Hint: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
       ]
     `);
   });
@@ -298,7 +298,7 @@ describe('an instance lost in a bulk change, without its own departure record', 
       [
         "web/a is not registered.",
         "It was lost 3m20s ago (14:02:11), with 199 others within 3s: zone b; disconnected; web.",
-        "What else happened then: \`rollcall events --since 5m\`.",
+        "For other events at that time, run \`rollcall events --since 5m\`.",
       ]
     `);
   });

@@ -39,7 +39,7 @@ describe('a closed breaker', () => {
     expect(target.state).toBe('CLOSED');
     const change = target.end('error', 0, 0);
     expect(change?.state).toBe('OPEN');
-    expect(change?.reason).toMatchInlineSnapshot(`"3 failures in a row"`);
+    expect(change?.reason).toMatchInlineSnapshot(`"3 consecutive failures"`);
     expect(target.begin(0)).toBe(false);
   });
 
@@ -49,7 +49,7 @@ describe('a closed breaker', () => {
     for (let i = 0; i < 9; i++) expect(target.end('error', 0, i)).toBeUndefined();
     const change = target.end('error', 0, 20);
     expect(change?.state).toBe('OPEN');
-    expect(change?.reason).toMatchInlineSnapshot(`"50 % of 20 calls failed"`);
+    expect(change?.reason).toMatchInlineSnapshot(`"50% of 20 calls failed"`);
   });
 
   test('a breaker ignores failures that are older than its sliding window', () => {
@@ -63,9 +63,7 @@ describe('a closed breaker', () => {
     const target = createBreaker({ slowMs: 100, slowPercent: 80, minCalls: 10 });
     for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
     for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
-    expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(
-      `"80 % of 10 calls were slow"`,
-    );
+    expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(`"80% of 10 calls were slow"`);
     const breakerWithoutSlowLimit = createBreaker({ minCalls: 1 });
     expect(breakerWithoutSlowLimit.end('ok', 1e9, 1e9)).toBeUndefined();
   });
