@@ -129,7 +129,7 @@ test('a member downgraded below the cluster version refuses to start and leaves 
     const old = cluster.members.find((member) => member !== cluster.leader)!;
     restart(old, CURRENT);
     expect(await waitForVersionFailure(cluster, old)).toMatch(
-      `on this disk needs cluster version ${NEXT}`,
+      `on this disk requires cluster version ${NEXT}`,
     );
     expect(old.isUp).toBe(false);
     await expectRecoversAfterUpgrade(cluster, old);
