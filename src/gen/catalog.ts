@@ -14,7 +14,7 @@ export type Catalog = {
   /**
    * Streams a snapshot of a service's instances, followed by every join, change and leave. A slow
    * client receives only the latest change of each instance (`coalesced`).
-   * 
+   *
    * Like Instances, this returns the effective instances. During a traffic split, a joining
    * instance gets a weight on the same scale as the weights already sent. Other weights are resent
    * as CHANGE when the split changes, or when one version's share of traffic is off by more than 2%
@@ -65,7 +65,7 @@ export type Catalog = {
    * can register with a single call. The member keeps the session alive while the connection
    * responds to keepalive pings. Cancelling the call deregisters the instance immediately. After a
    * lost connection, the instance stays registered for `grace_ms`.
-   * 
+   *
    * Do not retry the following errors, because a retry would fail again or undo a deliberate
    * decision. Each is listed as gRPC status and ErrorDetail `code`:
    * - ABORTED, DEREGISTERED: an operator or client deregistered the instance.
@@ -75,7 +75,7 @@ export type Catalog = {
    * - PERMISSION_DENIED, DENIED: an operator has blocked the ID, or the caller may not register
    * this service.
    * - INVALID_ARGUMENT: the request is invalid.
-   * 
+   *
    * After any other status, retry on another member.
    */
   readonly RegisterStream: Method<RegisterStreamRequest, RegisterStreamResponse>;
@@ -403,7 +403,7 @@ export interface SubscribeRequest {
    * If nonzero, resumes the subscription with the changes after this revision, provided that the
    * event history still covers it. With a filter, a CHANGE or LEAVE may then refer to an instance
    * that did not match before.
-   * 
+   *
    * If the effective instances differ from the registered ones, or may have differed at that
    * revision, the stream starts with a resync snapshot instead.
    */
