@@ -82,7 +82,7 @@ const NOOP_HANDLER: LinkReaderHandler = {
   end: () => {},
 };
 const HELLO = encodeFrame('hello', [
-  encodeHello({ history: undefined, memberId: A, name: 'a', protocolVersion: 1, proof: '' }),
+  encodeHello({ clusterEpoch: undefined, memberId: A, name: 'a', protocolVersion: 1, proof: '' }),
 ]);
 
 function createReaderAfterHello(handler: Partial<LinkReaderHandler> = {}): LinkReader {
