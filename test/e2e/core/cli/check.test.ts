@@ -239,13 +239,13 @@ describe('a dry run', () => {
     expect(conflictingRun.out).toContain(`127.0.0.1:${port}`);
     expect(normalizeOutput(conflictingRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
-        at       http://127.0.0.1:1
-        because  the whole cluster runs on this machine
-        state    UP
-        weight   100
-        stays    while the registering process runs: session <duration>, grace <duration>
-        its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
-        so       the id is in use by a live registration: 127.0.0.1:<port>"
+        url       http://127.0.0.1:1
+        address   the whole cluster runs on this machine
+        state     UP
+        weight    100
+        lifetime  while the registering process runs: session <duration>, grace <duration>
+        ID        held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
+        result    the id is in use by a live registration: 127.0.0.1:<port>"
     `);
     expect(conflictingRun.err).toContain('--takeover');
     const takeoverRun = await processes.run(...args, '--takeover');

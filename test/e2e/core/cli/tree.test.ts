@@ -186,7 +186,7 @@ describe('tree commands: node kinds', () => {
     const { code, err } = await runTree('ls', '/jops/open');
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-      "error: node /jops/open not found: / has no 'jops'; did you mean /jobs?
+      "error: node /jops/open not found: / has no child 'jops'; did you mean /jobs?
         hint: list the existing nodes with \`rollcall tree ls /\`"
     `);
   });
