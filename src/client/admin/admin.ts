@@ -451,7 +451,7 @@ export function createAccessApi(rpc: AdminRpc, namespace: string): api.AccessAdm
       return setRule({ kind: 'issuer', name, ...issuerOptions }, options);
     },
     async createToken(name, tokenOptions, options = {}) {
-      checkObject('token options', tokenOptions);
+      checkObject('tokenOptions', tokenOptions);
       checkOptions('token', tokenOptions);
       const { ttlMs, overlapMs } = tokenOptions;
       const roles = resolveTokenRoles(tokenOptions);

@@ -78,7 +78,7 @@ describe('an SDK call with an invalid argument', () => {
     ],
     [
       'an async transaction builder',
-      /async/,
+      /\bbuild\b.*synchronous/,
       (it) => it.transact(unsafeCast(async () => Promise.reject(new Error('unheard')))),
     ],
     [
@@ -161,7 +161,7 @@ describe('an SDK call with an invalid argument', () => {
     ],
     [
       'missing token options',
-      /\bterms\b/,
+      /\btokenOptions\b/,
       (it) => it.admin.access.createToken('ann', unsafeCast(undefined)),
     ],
     [
