@@ -101,7 +101,7 @@ describe('with suspects beside a healthy instance', () => {
     await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
     const explanation = await rollcall('why web/a');
     expect(explanation).toContain('its server has not registered again');
-    expect(explanation).not.toContain('came back');
+    expect(explanation).not.toContain('It registered again');
   });
 
   it('--suspect-timeout 0 removes existing suspects, and services show displays it as "off"', async () => {
@@ -118,13 +118,13 @@ describe('with only suspects', () => {
   it('rollcall why explains that a suspect is served because the service has no healthy instance', async () => {
     const text = await rollcall('why web/a');
     expect(text).toContain('served, because web has no healthy instance');
-    expect(text).not.toContain('leaves the roll');
+    expect(text).not.toContain('it is deregistered');
   });
 
   it('rollcall why for a service reports that its instances are only suspects', async () => {
     const explanation = await rollcall('why web');
     expect(explanation).toContain('3 of them only as SUSPECT');
-    expect(explanation).not.toContain('is back');
+    expect(explanation).not.toContain('have registered again');
   });
 
   it('rollcall why describes an unlisted suspect without mentioning its placeholder session', async () => {

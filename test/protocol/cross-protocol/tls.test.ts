@@ -278,7 +278,7 @@ describe('TLS on the ZooKeeper listener', () => {
     const { cert, key } = expired;
     logEntries.length = 0;
     const zkClient = new ZooKeeperWireClient(await connectEncrypted(address, { cert, key }));
-    await expect(zkClient.handshake({})).rejects.toThrow(/ended/);
+    await expect(zkClient.handshake({})).rejects.toThrow(/connection closed/);
     expect(loggedRejectionReason()).toContain(validTo(expired));
   });
 });

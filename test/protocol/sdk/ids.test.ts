@@ -100,7 +100,7 @@ test('the ID generator skips a node that was written by hand, and rejects an inv
   expect(Buffer.from((await client.get('/ids/odd/0'))!.data).toString()).toBe('mine');
   await generator.close();
   await expect(ids(client, 'a/b')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: name of ids: name must not contain /]`,
+    `[RollcallError: INVALID_ARGUMENT: ID generator name: name must not contain /]`,
   );
   await expect(ids(client, 'a', { bits: 32 as 64 })).rejects.toThrow(
     errorWith('INVALID_ARGUMENT', 'bits', '64', '53'),

@@ -65,7 +65,7 @@ it('explains each kind of TLS failure when dialing a member', async () => {
   expect(await dial(await serve(validPair))).toBe('connected');
   const expiredPort = await serve(await issueMemberCertificate(ca, 'r1', { days: -0.01 }));
   expect(await dial(expiredPort)).toMatchInlineSnapshot(
-    `"the certificate of r1:8656 ended: renew it there"`,
+    `"the certificate of r1:8656 expired: renew it on that peer"`,
   );
   const foreignCaPort = await serve(await issueMemberCertificate(foreignCa, 'r1'));
   expect(await dial(foreignCaPort)).toMatchInlineSnapshot(
@@ -75,7 +75,7 @@ it('explains each kind of TLS failure when dialing a member', async () => {
     await issueMemberCertificate(ca, 'r1', { hosts: ['r1.example'] }),
   );
   expect(await dial(wrongHostPort)).toMatchInlineSnapshot(
-    `"the certificate of r1:8656 does not name that host, only DNS:r1.example, URI:rollcall://demo/member/r1: make one that contains this name"`,
+    `"the certificate of r1:8656 is not valid for that host name, only for DNS:r1.example, URI:rollcall://demo/member/r1: create a certificate that includes the name"`,
   );
   const plaintextPort = await listen(
     createPlainServer((socket) => socket.end('HTTP/1.1 400 Bad\r\n\r\n')),
@@ -127,7 +127,7 @@ it('explains a missing, untrusted or expired certificate of an inbound peer', as
     await issueMemberCertificate(ca, 'r2', { days: -0.01 }),
   );
   expect(redact(expiredMessage, { date: /\w{3} +\d+ [\d:]{8} \d{4} GMT/g })).toMatchInlineSnapshot(
-    `"the certificate of r2 ended on <date>: renew it there"`,
+    `"the certificate of r2 expired on <date>: renew it on that peer"`,
   );
 });
 

@@ -144,7 +144,7 @@ it('rejects a user name that contains a newline with AUTH_FAILED, since it could
 it('a large frame closes an unauthenticated connection but is accepted after authentication', async () => {
   const data = 'x'.repeat(UNAUTHORIZED_FRAME_BYTES_MAX + 1);
   const anonymous = await ZooKeeperWireClient.begin(address);
-  await expect(anonymous.do(...create('/config/long', data))).rejects.toThrow('is over');
+  await expect(anonymous.do(...create('/config/long', data))).rejects.toThrow('is closed');
   const ann = await ZooKeeperWireClient.begin(address);
   ann.do(...auth('digest', 'ann:secret'));
   expect((await ann.do(...create('/config/long', data))).code).toBe(code.OK);

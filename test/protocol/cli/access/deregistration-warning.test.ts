@@ -43,7 +43,7 @@ test('an access rule change lists the instances it would deregister, and needs -
   `);
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);
   await expect(revokeRoles(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`allowDeregistrations\`)]`,
+    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: first grant these servers a role with \`register\`, or accept that they will be deregistered (--yes, \`allowDeregistrations\`)]`,
   );
   expect(stdout).toHaveBeenCalled();
 });

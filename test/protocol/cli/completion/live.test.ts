@@ -30,15 +30,15 @@ it('tab completion lists registered instances first, then departed ones with the
   expect(await lookUpLiveNames(client, completion)).toMatchInlineSnapshot(`
     [
       {
-        "about": "127.0.0.1:1 UP",
+        "description": "127.0.0.1:1 UP",
         "value": "web/here",
       },
       {
-        "about": "127.0.0.1:2 UP",
+        "description": "127.0.0.1:2 UP",
         "value": "web/here-again",
       },
       {
-        "about": "left: closed",
+        "description": "left: closed",
         "value": "web/gone",
       },
     ]

@@ -93,7 +93,7 @@ test('an imported ACL that forbids creating children is applied only after the l
   expect(nonzeroCounts(await write(nodes))).toEqual({ there: 2 });
   const extendedNodes = [...nodes, node('/listed/b'), node('/beside')];
   expect((await write(extendedNodes)).describe()).toMatchInlineSnapshot(
-    `"1 node created, 2 there already, 1 left out"`,
+    `"1 node created, 2 already present, 1 skipped"`,
   );
 });
 
@@ -101,10 +101,10 @@ test('an import keeps an existing node that differs, unless --overwrite is given
   await write([node('/differs'), node('/differs/a')]);
   const other = [node('/differs'), node('/differs/a', { data: null, version: 9 })];
   expect((await write(other)).describe()).toMatchInlineSnapshot(
-    `"0 nodes created, 1 there already, 1 differ and were kept (--overwrite replaces them)"`,
+    `"0 nodes created, 1 already present, 1 differ and were kept (--overwrite replaces them)"`,
   );
   expect((await write(other, true)).describe()).toMatchInlineSnapshot(
-    `"0 nodes created, 1 replaced, 1 there already"`,
+    `"0 nodes created, 1 replaced, 1 already present"`,
   );
   expect(await client.get('/differs/a')).toMatchObject({ isNull: true, stat: { version: 9 } });
 });
@@ -145,7 +145,7 @@ test('an import from a live ZooKeeper copies ACLs and counters, and skips epheme
   await using session = await client.session();
   await session.create('/zk/held', '', { kind: 'ephemeral' });
   expect((await copy('/zk', '/moved')).describe()).toMatchInlineSnapshot(
-    `"23 nodes created, 1 ephemeral, not copied, 1 left out"`,
+    `"23 nodes created, 1 ephemeral, not copied, 1 skipped"`,
   );
   const { path } = await client.create('/moved/queue/job-', '', { sequential: true });
   expect(path).toBe('/moved/queue/job-0000001000');

@@ -70,7 +70,7 @@ describe('the service view', () => {
     expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
     expect(departed).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
     expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-      `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+      `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
     );
     expect(JSON.parse(settings)).toMatchObject({ fields: {} });
   });
@@ -88,7 +88,7 @@ test('the service view reports the progress of a rollout', async () => {
     details: [
       mentioning('new version'),
       mentioning('old version'),
-      mentioning('promotion waits', 'report'),
+      mentioning('promotion blocked', 'report'),
     ],
   });
   expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
@@ -121,7 +121,7 @@ test('an instance that deregistered and registered again is listed as departed, 
   const { departures: departed, instances } = await fetchView('service', 'name=back');
   expect(departed).toMatchObject([{ id: 'a', hasReturned: true }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+    `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(instances).toHaveLength(1);
   // Its second registration is the newest event, although other instances registered before it
@@ -171,7 +171,7 @@ test('the search view finds registered instances, departed instances with the re
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
   expect(departed).toMatchObject([{ service: 'shop', id: 'till-2' }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+    `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(values).toEqual(['/tills']);
   expect((await fetchView('find', 'text=team')).instances).toHaveLength(1);

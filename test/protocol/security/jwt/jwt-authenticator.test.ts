@@ -247,7 +247,7 @@ test('a JWT without a kid is accepted after the issuer rotates its key', async (
 });
 
 test.each([
-  ['that is not responding to as it should', () => `${issuer.url}/internal?key=secret`],
+  ['that returns an HTTP error', () => `${issuer.url}/internal?key=secret`],
   ['that contains credentials', () => issuer.url.replace('//', '//ann:secret@')],
 ])('the error for an unverified JWT does not reveal a JWKS URL %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
