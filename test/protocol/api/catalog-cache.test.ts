@@ -202,7 +202,10 @@ test('the polling interval is measured per client, even when several clients pol
   const { service } = harness.member;
   const pollIntervals: number[] = [];
   let nowMs = 0;
-  const readers = { recordPoll: (_: string, ms: number) => pollIntervals.push(ms), waitMs: () => 0 };
+  const readers = {
+    recordPoll: (_: string, ms: number) => pollIntervals.push(ms),
+    waitMs: () => 0,
+  };
   const instrumented = new Proxy(service, {
     get: (target, name) => {
       if (name === 'readers') return readers;

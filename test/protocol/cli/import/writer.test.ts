@@ -79,7 +79,7 @@ test('a second import run completes an interrupted one, and a third run writes n
   });
   expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
   const { revision } = await client.list('/');
-  expect(nonzeroCounts(await write(nodes))).toEqual({ there: 21 });
+  expect(nonzeroCounts(await write(nodes))).toEqual({ unchanged: 21 });
   expect((await client.list('/')).revision).toBe(revision);
 });
 
@@ -90,7 +90,7 @@ test('an imported ACL that forbids creating children is applied only after the l
   ];
   expect(nonzeroCounts(await write(nodes))).toEqual({ created: 2 });
   for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READ_ONLY_ACL);
-  expect(nonzeroCounts(await write(nodes))).toEqual({ there: 2 });
+  expect(nonzeroCounts(await write(nodes))).toEqual({ unchanged: 2 });
   const extendedNodes = [...nodes, node('/listed/b'), node('/beside')];
   expect((await write(extendedNodes)).describe()).toMatchInlineSnapshot(
     `"1 node created, 2 already present, 1 skipped"`,

@@ -91,7 +91,9 @@ test('the service view reports the progress of a rollout', async () => {
       mentioning('promotion blocked', 'report'),
     ],
   });
-  expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
+  expect(rollout!.text).toMatchInlineSnapshot(
+    `"version=8 receives 5 % of the traffic; then 100 %"`,
+  );
 });
 
 test('the overview reports a service with no instances as broken until the service is deleted', async () => {
@@ -100,7 +102,7 @@ test('the overview reports a service with no instances as broken until the servi
   const problem = { level: 'broken', cause: 'services/hello?tab=departures' };
   const problems = async () => (await fetchView('overview')).issues;
   await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
-  expect((await problems())[0]!.label).toMatchInlineSnapshot(`"NOBODY UP"`);
+  expect((await problems())[0]!.label).toMatchInlineSnapshot(`"NONE UP"`);
   await send('DELETE', 'nodes/services/hello');
   await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
