@@ -9,12 +9,7 @@ import type { Verb } from '../model/access.js';
 import type { BulkChangeEvent, ClusterEvent } from '../model/cluster-events.js';
 import type { MemberDiagnostics } from '../model/diagnostics.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
-import {
-  LARGEST_NODES_MAX,
-  PAGE_BYTES_MAX,
-  PAGE_NODES_MAX,
-  TEXT_BYTES_MAX,
-} from '../model/limits.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { MEMBER_ACTIONS, type MembershipRequest } from '../model/membership.js';
 import { HIDDEN_COUNTS, resolveNamespaceRoot } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
@@ -28,6 +23,7 @@ import type {
 import type { Service } from '../server/service.js';
 import { getCallStats } from './call-stats.js';
 import { type CLUSTER_OPERATIONS, UTF8_BYTES_PER_CHAR_MAX } from './cluster.js';
+import { LARGEST_NODES_MAX } from './limits.js';
 import type { Principal, RequestContext } from './member-fanout.js';
 import { createMemberNameLookup } from './operation.js';
 

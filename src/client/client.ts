@@ -7,7 +7,7 @@
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
-import { SEMAPHORE_LIMIT_MAX, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { ROOT, validatePath } from '../model/path.js';
 import { services } from '../rpc/definitions.js';
 import { toPlainMessage } from '../rpc/schema.js';
@@ -43,6 +43,7 @@ import {
 } from './discovery/catalog.js';
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
+import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
 import { createLock, createSemaphore } from './recipes/lock.js';

@@ -6,8 +6,9 @@
 import { getClientIdentities } from '../admission/fair-share.js';
 import { formatActor } from '../model/access.js';
 import type { ChangeAuthor } from '../model/audit-records.js';
-import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
+import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { ByteReader, ByteWriter, isSameBytes } from './byte-buffer.js';
+import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX } from './limits.js';
 
 /** Maximum encoded size of an actor name. A character takes up to three bytes in UTF-8. */
 const ACTOR_BYTES_MAX = 3 * AUTHOR_CHARACTERS_MAX;

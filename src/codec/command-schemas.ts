@@ -6,7 +6,7 @@
 import { RULE_KINDS } from '../model/access.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
 import { REJECTION_CODES } from '../model/errors.js';
-import { SESSION_LABEL_BYTES_MAX, SETTINGS_BYTES_MAX } from '../model/limits.js';
+import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
 import {
   qualifyName,
   qualifyPath,
@@ -16,6 +16,7 @@ import {
 import type { RejectedOutcome } from '../model/outcome.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './fields.js';
+import { SETTINGS_BYTES_MAX } from './limits.js';
 import { RULE, RULE_NAME } from './rule.js';
 import { structCodec } from './struct.js';
 

@@ -25,7 +25,6 @@ import type { RollcallError } from '../model/errors.js';
 import { asMemberId, asSessionId, type MemberId } from '../model/ids.js';
 import {
   CREATE_COUNT_MAX,
-  IDENTITIES_MAX,
   NODE_DATA_BYTES_MAX,
   TEXT_BYTES_MAX,
   TRANSACTION_OPERATIONS_MAX,
@@ -43,6 +42,7 @@ import {
   validateText,
   validateVersion,
 } from './fields.js';
+import { IDENTITIES_MAX } from './limits.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 

@@ -1,7 +1,7 @@
 /** Codec for the membership requests and responses that members forward to each other. */
 import { ERROR_CODES, type ErrorCode } from '../model/errors.js';
 import { asRevision } from '../model/ids.js';
-import { MEMBERSHIP_TEXT_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import {
   MEMBER_ACTIONS,
   type MemberAction,
@@ -12,6 +12,7 @@ import {
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, FLAG, TEXT, text } from './fields.js';
+import { MEMBERSHIP_TEXT_BYTES_MAX } from './limits.js';
 import { structCodec } from './struct.js';
 
 /** Upper bound on the UTF-8 bytes per UTF-16 code unit. */

@@ -13,7 +13,7 @@ import {
   serviceOfRole,
   type TokenRule,
 } from '../model/access.js';
-import { JWKS_BYTES_MAX, RULE_TEXTS_MAX } from '../model/limits.js';
+import { JWKS_BYTES_MAX } from '../model/limits.js';
 import { validateName } from '../model/path.js';
 import {
   CONTROL_CHARACTER,
@@ -27,6 +27,7 @@ import {
 } from './fields.js';
 import { parseGrant } from './grant.js';
 import { validateIssuer } from './issuer.js';
+import { RULE_TEXTS_MAX } from './limits.js';
 import { listOf, structCodec, taggedUnionCodec } from './struct.js';
 import { formatTooLarge } from './validation-error.js';
 

@@ -3,12 +3,7 @@
  * unknown and mistyped properties and never throws: data that is not a JSON object yields
  * `undefined`. Empty settings are encoded as zero bytes.
  */
-import {
-  NAME_BYTES_MAX,
-  SETTINGS_BYTES_MAX,
-  SETTINGS_FIELDS_MAX,
-  TEXT_BYTES_MAX,
-} from '../model/limits.js';
+import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { KEYED_POLICIES, NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import {
   SPLIT_FIELD_NAMES,
@@ -16,6 +11,7 @@ import {
   validateSettingsField,
 } from './balancing-fields.js';
 import { asString, parseObject, parseRecord } from './json.js';
+import { SETTINGS_BYTES_MAX } from './limits.js';
 import { formatTooLarge } from './validation-error.js';
 
 const PERCENT_MAX = 100;

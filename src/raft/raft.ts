@@ -7,7 +7,6 @@
  */
 import { assert } from '../lib/assert.js';
 import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
-import { RAFT_TERM_JUMP_MAX } from '../model/limits.js';
 import type {
   Configuration,
   EntryBatch,
@@ -47,6 +46,7 @@ import {
   stepLeader,
   tickLeader,
 } from './leader.js';
+import { RAFT_TERM_JUMP_MAX } from './limits.js';
 import type { ProgressMode } from './progress.js';
 import {
   becomeFollower,

@@ -8,7 +8,7 @@
 
 import type { Random } from '../lib/environment.js';
 import type { Index, MemberId } from '../model/ids.js';
-import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../model/limits.js';
+import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from './limits.js';
 
 /** A pending read. `from` is the requesting follower, or undefined for the leader's own reads. */
 export interface ReadTicket {

@@ -9,14 +9,14 @@
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
 import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../model/ids.js';
+import { RAFT_APPEND_BYTES_MAX } from '../model/limits.js';
+import type { HardState, LogBatch, SnapshotMeta } from '../model/raft-log.js';
+import type { AppendResponse, RaftMessage, VoteRequest } from '../model/raft-messages.js';
 import {
-  RAFT_APPEND_BYTES_MAX,
   RAFT_INFLIGHT_APPENDS_MAX,
   RAFT_INFLIGHT_BYTES_MAX,
   RAFT_UNCOMMITTED_BYTES_MAX,
-} from '../model/limits.js';
-import type { HardState, LogBatch, SnapshotMeta } from '../model/raft-log.js';
-import type { AppendResponse, RaftMessage, VoteRequest } from '../model/raft-messages.js';
+} from './limits.js';
 import { RaftLog, Unstable } from './log.js';
 import { ConfigurationHistory } from './membership.js';
 import type { Progress } from './progress.js';

@@ -7,7 +7,8 @@
 
 import { quotaKey, SharedBudget, UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import { UnauthorizedConnections } from '../admission/unauthorized-connections.js';
-import { CALLS_MAX, CONNECTIONS_MAX, SEND_BUFFER_BYTES_MAX } from '../model/limits.js';
+import { CONNECTIONS_MAX, SEND_BUFFER_BYTES_MAX } from '../model/limits.js';
+import { CALLS_MAX } from './limits.js';
 
 export interface Traffic {
   readonly received: number;

@@ -12,7 +12,6 @@ import { unreachable } from '../lib/assert.js';
 import type { Clock } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import type { MemberId, Revision } from '../model/ids.js';
-import { SLICE_MS_MAX } from '../model/limits.js';
 import type { MemberDescription, MemberStatus, PeerMessage } from '../model/peer-messages.js';
 import type { CheckpointMeta, LogWrite } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
@@ -35,6 +34,7 @@ import {
   MonotonicTimestamps,
   ProposalSizes,
 } from './leader/leading.js';
+import { SLICE_MS_MAX } from './limits.js';
 import {
   ClusterUpgrades,
   MemberChanges,

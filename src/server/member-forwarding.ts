@@ -5,9 +5,9 @@
 
 import { quotaKey, SharedBudget, withinFairShare } from '../admission/fair-share.js';
 import { RollcallError } from '../model/errors.js';
-import { FORWARDED_REQUESTS_MAX } from '../model/limits.js';
 import type { ForwardedRequest } from '../model/peer-messages.js';
 import type { Transport } from '../transport/transport.js';
+import { FORWARDED_REQUESTS_MAX } from './limits.js';
 import type {
   AccessChecker,
   ForwardedRequestHandler,

@@ -4,18 +4,16 @@
  */
 
 import { MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
+import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, SESSIONS_MAX } from '../model/limits.js';
 import {
   CHECKPOINT_BYTES,
   CHECKPOINT_ENTRIES,
   CHECKPOINT_INTERVAL_MS,
   CONTAINER_IDLE_MS,
-  HISTORY_BYTES_MAX,
-  HISTORY_EVENTS_MAX,
   LOG_RETAINED_BYTES,
-  SESSIONS_MAX,
   WATCHES_MAX,
   WATCHES_NOTIFIED_AT_ONCE_MAX,
-} from '../model/limits.js';
+} from './limits.js';
 
 export type Tuning = Readonly<typeof DEFAULT_TUNING>;
 

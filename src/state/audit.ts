@@ -13,10 +13,11 @@ import { countBefore } from '../lib/collections/binary-search.js';
 import { parseActorIdentity } from '../model/access.js';
 import { type AuditEntry, SECURITY_CRITICAL_ACTIONS } from '../model/audit-records.js';
 import type { Revision } from '../model/ids.js';
-import { AUDIT_ENTRIES_MAX, AUDIT_ENTRIES_RESERVED } from '../model/limits.js';
+import { AUDIT_ENTRIES_RESERVED } from '../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { AUDIT_ENTRIES_MAX } from './limits.js';
 
 type AuditRecord = RetainedRow<AuditRow>;
 

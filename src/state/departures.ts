@@ -17,10 +17,11 @@ import {
 } from '../model/audit-records.js';
 import type { Cause } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
-import { DEPARTURES_MAX, DEPARTURES_PER_SERVICE_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
+import { DEPARTURES_PER_SERVICE_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
 import { lastPathSegment } from '../model/path.js';
 import { type DirtyTracker, PlainRow, type TrackedRow } from './dirty-tracking.js';
+import { DEPARTURES_MAX } from './limits.js';
 import type { NodeRecord } from './nodes.js';
 import type { RbacPolicy } from './rbac/policy.js';
 import type { SessionRecord } from './sessions.js';

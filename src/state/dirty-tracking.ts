@@ -6,7 +6,7 @@ import { ByteWriter } from '../codec/byte-buffer.js';
 import { type Row, type StateRow, writeRowKey, writeRowValue } from '../codec/row.js';
 import { assert } from '../lib/assert.js';
 import type { Revision } from '../model/ids.js';
-import { CHECKPOINT_SLICE_BYTES_MAX } from '../model/limits.js';
+import { CHECKPOINT_SLICE_BYTES_MAX } from './limits.js';
 
 /** Hashes the encoded key and value of a row into two independent 32-bit lanes. */
 export class RowHasher {

@@ -1,19 +1,19 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/ids.js';
-import {
-  AUDIT_ENTRIES_MAX,
-  DEPARTURES_MAX,
-  DEPARTURES_PER_SERVICE_MAX,
-  VALUE_HISTORY_BYTES_MAX,
-  VALUE_HISTORY_OVERHEAD_BYTES,
-  VALUE_HISTORY_PATH_BYTES_MAX,
-  VALUE_HISTORY_PER_PATH_MAX,
-} from '../model/limits.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
 import { isWithin } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { Digest } from './dirty-tracking.js';
+import {
+  AUDIT_ENTRIES_MAX,
+  DEPARTURES_MAX,
+  VALUE_HISTORY_BYTES_MAX,
+  VALUE_HISTORY_OVERHEAD_BYTES,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+  VALUE_HISTORY_PER_PATH_MAX,
+} from './limits.js';
 import type { NodeRecord, NodeTable } from './nodes.js';
 import type { QuotaRecord } from './quotas.js';
 import { bytesInSlab, type Slab } from './row-store.js';

@@ -4,10 +4,10 @@
  */
 import { instancePath } from '../codec/instance.js';
 import type { OverrideRow } from '../codec/row.js';
-import { OVERRIDES_MAX } from '../model/limits.js';
 import type { InstanceOverride, Override } from '../model/node.js';
 import { compareNames } from '../model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { OVERRIDES_MAX } from './limits.js';
 import { PathTable } from './path-table.js';
 
 type OverrideRecord = RetainedRow<OverrideRow>;

@@ -5,10 +5,10 @@
  * walking its subtree.
  */
 import type { QuotaRow } from '../codec/row.js';
-import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../model/limits.js';
 import type { QuotaLimits, QuotaUsage } from '../model/node.js';
 import { compareNames, isWithin, parentPath } from '../model/path.js';
 import { type DirtyTracker, RetainedRow } from './dirty-tracking.js';
+import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from './limits.js';
 import type { NodeRecord } from './nodes.js';
 import { PathTable } from './path-table.js';
 

@@ -15,9 +15,10 @@ import {
 import { assert } from '../lib/assert.js';
 import { Fifo } from '../lib/collections/queue.js';
 import type { MemberId, Revision, SessionId } from '../model/ids.js';
-import { SESSION_WINDOW_BYTES_MAX, SESSION_WINDOW_SEQS_MAX } from '../model/limits.js';
+import { SESSION_WINDOW_SEQS_MAX } from '../model/limits.js';
 import type { Outcome } from '../model/outcome.js';
 import { PlainRow, type RowHasher } from './dirty-tracking.js';
+import { SESSION_WINDOW_BYTES_MAX } from './limits.js';
 import type { NodeRecord } from './nodes.js';
 
 interface WindowEntry extends StoredOutcome {

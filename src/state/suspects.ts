@@ -11,11 +11,11 @@
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import { decodeHostPort } from '../codec/instance.js';
 import type { SuspectRow } from '../codec/record-row.js';
-import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from '../model/limits.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
 import { formatEndpoint } from './departures.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
 
 type SuspectRecord = RetainedRow<SuspectRow>;
 type SuspectIndex = Map<string, Set<SuspectRecord>>;

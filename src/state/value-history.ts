@@ -26,6 +26,10 @@ import {
   type Replacement,
 } from '../model/audit-records.js';
 import { NO_INDEX, type Revision } from '../model/ids.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
+import type { AclEntry } from '../model/node.js';
+import { compareNames, ROOT } from '../model/path.js';
+import { type DirtyTracker, TrackedRow } from './dirty-tracking.js';
 import {
   VALUE_HISTORY_BYTES_MAX,
   VALUE_HISTORY_CHANGE_BYTES_MAX,
@@ -35,11 +39,7 @@ import {
   VALUE_HISTORY_SHORT_LIVED_MAX,
   VALUE_HISTORY_SHORT_LIVED_WINDOW_MS,
   VALUE_HISTORY_STABLE_MS,
-} from '../model/limits.js';
-import { extractNamespaceRoot } from '../model/namespace.js';
-import type { AclEntry } from '../model/node.js';
-import { compareNames, ROOT } from '../model/path.js';
-import { type DirtyTracker, TrackedRow } from './dirty-tracking.js';
+} from './limits.js';
 import {
   bytesInSlab,
   NO_SLAB,

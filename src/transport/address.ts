@@ -5,7 +5,7 @@ import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHostPort, type HostPort, parseHostPort } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
-import { NAME_ADDRESSES_MAX } from '../model/limits.js';
+import { NAME_ADDRESSES_MAX } from './limits.js';
 
 /**
  * Resolves HOST:PORT to its first IP address and port. Throws RollcallError UNAVAILABLE if the name

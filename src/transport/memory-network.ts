@@ -10,9 +10,9 @@ import type { Random } from '../lib/environment.js';
 import { type ClusterEpoch, isLaterEpoch } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
 import type { MemberId } from '../model/ids.js';
-import { PEER_FRAME_BYTES_MAX } from '../model/limits.js';
 import type { ForwardedRequest, PeerMessage } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
+import { PEER_FRAME_BYTES_MAX } from './limits.js';
 import {
   type CheckpointChunk,
   type CheckpointRequest,

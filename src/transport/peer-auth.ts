@@ -12,7 +12,7 @@ import { ByteWriter, decodeWith } from '../codec/byte-buffer.js';
 import { formatRemoteAddress } from '../lib/net/address.js';
 import { startResponseTimeout } from '../lib/time/system-clock.js';
 import { asMemberId, type MemberId } from '../model/ids.js';
-import { PEER_AUTH_TIMEOUT_MS, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { JoinSecret } from '../security/auth/join-secret.js';
 import {
   type CredentialSource,
@@ -26,6 +26,7 @@ import {
   describeOutboundTlsError,
 } from '../security/tls/error-messages.js';
 import { matchesMember, memberUri, parseMemberIdentities } from '../security/tls/uri-identity.js';
+import { PEER_AUTH_TIMEOUT_MS } from './limits.js';
 import {
   decodeEnd,
   encodeEnd,

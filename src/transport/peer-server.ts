@@ -19,7 +19,6 @@ import {
 import { extractHost, formatRemoteAddress, parseHostPort } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
 import type { MemberId } from '../model/ids.js';
-import { PEER_CONNECTIONS_MAX, PEER_REQUEST_BYTES_MAX, PEER_STREAMS_MAX } from '../model/limits.js';
 import { type BoundListener, listenOnAll } from '../rpc/listen.js';
 import * as sniff from '../security/tls/sniff.js';
 import {
@@ -32,6 +31,7 @@ import {
   type JoinResponseMessage,
   PEER_SERVICE,
 } from './grpc/service.js';
+import { PEER_CONNECTIONS_MAX, PEER_REQUEST_BYTES_MAX, PEER_STREAMS_MAX } from './limits.js';
 import { rejectConnection } from './link/connection.js';
 import { PREFACE, peekFirstFrameKind } from './link/frame.js';
 import {

@@ -13,7 +13,6 @@ import {
   isSameEpoch,
 } from '../model/cluster-epoch.js';
 import type { Index, MemberId, Term } from '../model/ids.js';
-import { PEER_CHUNK_BYTES } from '../model/limits.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type {
   ForwardedRequest,
@@ -22,6 +21,7 @@ import type {
   RememberedProgress,
 } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
+import { PEER_CHUNK_BYTES } from './limits.js';
 import type { Introduction } from './peer-auth.js';
 
 export interface Transport {

@@ -4,8 +4,16 @@
  * build. Loader hooks would avoid the copy, but they resolve each module on another thread, which
  * delays member startup by many seconds on a busy machine.
  */
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { MAX_SUPPORTED_VERSION } from '../../src/model/cluster-version.js';
 
@@ -19,10 +27,20 @@ export interface SourcePatch {
   readonly replacement: string;
 }
 
+/** Returns the path, relative to dist/, of the `limits.js` that defines the limit. */
+function findLimitsFile(name: string): string {
+  const dist = join(ROOT, 'dist');
+  const file = readdirSync(dist, { recursive: true, encoding: 'utf8' })
+    .filter((path) => basename(path) === 'limits.js')
+    .find((path) => readFileSync(join(dist, path), 'utf8').includes(`export const ${name} = `));
+  if (file === undefined) throw new Error(`no limits.js under dist/ defines ${name}`);
+  return file;
+}
+
 /** Returns patches that replace production limits with the given values. */
 export function overrideLimits(limits: Readonly<Record<string, number>>): SourcePatch[] {
   return Object.entries(limits).map(([name, value]) => ({
-    file: 'model/limits.js',
+    file: findLimitsFile(name),
     line: new RegExp(`export const ${name} = [^;]+;`),
     replacement: `export const ${name} = ${value};`,
   }));

@@ -16,10 +16,10 @@ import { SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { Instance } from '../../model/instance.js';
-import { CATALOG_CACHE_CHANGES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Split } from '../../model/split.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
 import type { DecodedSnapshot, MaterializedView } from './materializer.js';
 
 /** The changes after revision `after`, up to and including `until`. */

@@ -4,10 +4,9 @@
  * separate limit, because any client can query names that do not exist. Only `sweep` and `close`
  * iterate over all views.
  */
-import {
-  CATALOG_CACHE_EMPTY_SERVICES_MAX,
-  CATALOG_CACHE_INSTANCES_MAX,
-} from '../../model/limits.js';
+
+import { CATALOG_CACHE_INSTANCES_MAX } from '../../model/limits.js';
+import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../limits.js';
 import type { Materializer } from './materializer.js';
 
 interface CacheEntry {

@@ -12,15 +12,11 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Instance } from '../../model/instance.js';
-import {
-  CATALOG_CACHE_READ_BATCH_MAX,
-  POLLER_IDLE_TIMEOUT_MS,
-  POLLERS_PER_SERVICE_MAX,
-  REQUEST_TIMEOUT_MS_DEFAULT,
-} from '../../model/limits.js';
+import { POLLER_IDLE_TIMEOUT_MS, REQUEST_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Attachment, Delivery } from '../../server/service.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
+import { CATALOG_CACHE_READ_BATCH_MAX, POLLERS_PER_SERVICE_MAX } from '../limits.js';
 import type { Principal } from '../member-fanout.js';
 import { getRejection } from '../operation.js';
 

@@ -8,14 +8,11 @@ import * as v from 'valibot';
 import { validateAcl, validateCount, validateSize, validateVersion } from '../../codec/fields.js';
 import { count } from '../../format/units.js';
 import type { ExportedNode } from '../../model/export-format.js';
-import {
-  CREATE_COUNT_MAX,
-  EXPORT_LINE_BYTES_MAX,
-  NODE_DATA_BYTES_MAX,
-} from '../../model/limits.js';
+import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../model/limits.js';
 import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.js';
 import { isWithin, ROOT, validatePath } from '../../model/path.js';
 import { UsageError } from '../errors.js';
+import { EXPORT_LINE_BYTES_MAX } from '../limits.js';
 import { formatJson, note, printable } from '../output.js';
 import { describeAcl, parseAclEntry } from '../parse.js';
 import { toPayloadJson } from '../values/payload.js';

@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
-import { DESCRIPTORS_RESERVED } from '../../model/limits.js';
 import { readSystemLimit } from '../../server/diagnostics/system-limit.js';
+import { DESCRIPTORS_RESERVED } from '../limits.js';
 
 /**
  * Environment variables for a member process. Node.js and glibc read them before any Rollcall code

@@ -4,7 +4,7 @@
  */
 import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
-import { CLOCK_RATE_ERROR } from '../../model/limits.js';
+import { CLOCK_RATE_ERROR } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
 import { ObservableValue } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';

@@ -14,10 +14,10 @@ import {
   CALL_REPORT_MS,
   CALL_REPORT_ROWS_MAX,
   EARLY_CALL_REPORT_BURST,
-  EARLY_CALL_REPORT_MS,
 } from '../../model/limits.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { DeadlineTimer } from '../core/time.js';
+import { EARLY_CALL_REPORT_MS } from '../limits.js';
 
 type Report = Outgoing<CallReport>;
 

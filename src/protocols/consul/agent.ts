@@ -17,7 +17,6 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
-import { CONSUL_REGISTERED_MAX } from '../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
 import { toStateEnum } from '../../rpc/convert.js';
@@ -31,6 +30,7 @@ import type {
 import { jsonResponse } from './catalog.js';
 import type { CheckAllowlist } from './check-allowlist.js';
 import { toAgentCheck, toConsulService } from './entries.js';
+import { CONSUL_REGISTERED_MAX } from './limits.js';
 import {
   CONSUL_METADATA_TAG,
   delegatedChecks,

@@ -14,14 +14,14 @@ import { connect, isIP } from 'node:net';
 import type { CatalogState } from '../../catalog/catalog-reader.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { Instance } from '../../model/instance.js';
+import type { CompatDeps } from '../http-common/compat-api.js';
+import { type CheckAllowlist, getHostname, parseTargetUrl } from './check-allowlist.js';
 import {
   CONSUL_CHECK_INTERVAL_MS_MAX,
   CONSUL_CHECK_INTERVAL_MS_MIN,
   CONSUL_CHECK_TIMEOUT_MS_MAX,
   CONSUL_CHECKS_AT_ONCE_MAX,
-} from '../../model/limits.js';
-import type { CompatDeps } from '../http-common/compat-api.js';
-import { type CheckAllowlist, getHostname, parseTargetUrl } from './check-allowlist.js';
+} from './limits.js';
 import { type ConsulMetadata, delegatedChecks, getConsulMetadata, type Probe } from './metadata.js';
 
 const SCAN_INTERVAL_MS = 500;

@@ -12,7 +12,7 @@ import {
 } from '../../catalog/reserved-tags.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
-import { CONSUL_PROBES_MAX } from '../../model/limits.js';
+import { CONSUL_PROBES_MAX } from './limits.js';
 
 /** The reserved tag that holds `ConsulMetadata` as JSON. It is hidden from Consul clients. */
 export const CONSUL_METADATA_TAG = 'consul';

@@ -5,14 +5,14 @@
 import { validateTagNames } from '../../catalog/reserved-tags.js';
 import { parseDuration } from '../../lib/duration.js';
 import { invalidArgument } from '../../model/errors.js';
+import { type CheckAllowlist, validateCheckTarget } from './check-allowlist.js';
 import {
   CONSUL_CHECK_INTERVAL_MS_MAX,
   CONSUL_CHECK_INTERVAL_MS_MIN,
   CONSUL_CHECK_TIMEOUT_MS_MAX,
   CONSUL_CHECKED_TTL_MS_MIN,
   CONSUL_PROBES_MAX,
-} from '../../model/limits.js';
-import { type CheckAllowlist, validateCheckTarget } from './check-allowlist.js';
+} from './limits.js';
 import {
   type ConsulMetadata,
   fromConsulWeight,

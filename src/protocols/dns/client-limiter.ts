@@ -5,7 +5,7 @@
 import type { Principal } from '../../api/member-fanout.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../../model/limits.js';
+import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from './limits.js';
 import type { CachedService } from './service-cache.js';
 import type { Reply } from './wire/reply.js';
 

@@ -8,7 +8,6 @@ import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { parseDuration } from '../../lib/duration.js';
 import { isRollcallError } from '../../model/errors.js';
-import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from '../../model/limits.js';
 import type { ProtocolContext } from '../../server/protocol.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
@@ -17,6 +16,7 @@ import {
   PRIVATE_RANGES,
   parseIpRanges,
 } from './client-limiter.js';
+import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { DnsServiceCache } from './service-cache.js';
 import { WatchedServiceIndex } from './service-index.js';
 import { RCODE, type Rcode } from './wire/codes.js';

@@ -7,13 +7,13 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { parseHostPort, unmapIpv4 } from '../../lib/net/address.js';
-import { DNS_IDLE_MS_MAX } from '../../model/limits.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
 import { createEnvironment } from '../environment.js';
 import { listenForClients } from '../listener.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import type { DnsClient } from './client-limiter.js';
 import { DnsHandler } from './handler.js';
+import { DNS_IDLE_MS_MAX } from './limits.js';
 import { HEADER_BYTES, MESSAGE_BYTES_MAX } from './wire/codes.js';
 
 export async function startDnsServer(context: ProtocolContext): Promise<ProtocolServer> {

@@ -10,7 +10,6 @@ import { parseSplit } from '../../catalog/split.js';
 import { servicePath } from '../../codec/instance.js';
 import { extractHost, type IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { DNS_CACHED_REPLIES_MAX } from '../../model/limits.js';
 import type { Service } from '../../server/service.js';
 import type { DnsClient } from './client-limiter.js';
 import {
@@ -20,6 +19,7 @@ import {
   UNWEIGHTED,
   uniqueAddresses,
 } from './instances.js';
+import { DNS_CACHED_REPLIES_MAX } from './limits.js';
 import { formatAddressName, type ParsedName, parseName } from './names.js';
 import type { DnsServiceCache } from './service-cache.js';
 import type { WatchedServiceIndex } from './service-index.js';

@@ -6,9 +6,9 @@
 import { checkPermission } from '../../api/member.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../model/limits.js';
 import { codec } from '../../rpc/definitions.js';
 import type { GrpcContext, LongCall } from './context.js';
+import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from './limits.js';
 import { getPrincipal } from './principal.js';
 import { toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';

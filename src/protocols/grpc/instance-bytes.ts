@@ -4,10 +4,10 @@
  * cache hit requires every field that can change the instance to match.
  */
 import { decodeInstance } from '../../codec/instance.js';
-import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import { toInstanceMessage } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
+import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from './limits.js';
 
 interface CacheEntry {
   readonly node: Pick<TreeNode, 'stat' | 'override'>;

@@ -6,8 +6,8 @@
  */
 
 import type { Cancel } from '../../lib/environment.js';
-import { SNAPSHOTS_AT_ONCE_MAX } from '../../model/limits.js';
 import type { ProtocolEnvironment } from '../environment.js';
+import { SNAPSHOTS_AT_ONCE_MAX } from './limits.js';
 
 /** How long a slow client may hold a snapshot slot. */
 const SLOT_TIMEOUT_MS = 1_000;

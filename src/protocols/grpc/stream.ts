@@ -26,17 +26,14 @@ import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree.js';
 import { SharedFilter } from '../../catalog/shared-filter.js';
 import type * as wire from '../../gen/index.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
-import {
-  ATTACHMENT_REQUESTS_MAX,
-  SLOW_REQUEST_MS,
-  STALLED_STREAM_OPERATIONS_MAX,
-} from '../../model/limits.js';
+import { ATTACHMENT_REQUESTS_MAX, SLOW_REQUEST_MS } from '../../model/limits.js';
 import { toWireMs } from '../../rpc/convert.js';
 import { toErrorDetail } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { Delivery, Request, Service } from '../../server/service.js';
 import type { GrpcContext } from './context.js';
 import { StreamFrames } from './fast-encoders.js';
+import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { getPeerAddress } from './principal.js';
 import { MalformedRequest } from './recovery-interceptor.js';
 import { AttachedCall } from './stream-writer.js';

@@ -14,7 +14,6 @@ import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Revision } from '../../model/ids.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
-import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { toInstanceMessage, toWireMs } from '../../rpc/convert.js';
@@ -22,6 +21,7 @@ import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { MessageWriter } from '../../rpc/message-writer.js';
 import type { EncodedInstanceCache } from './instance-bytes.js';
+import { SNAPSHOT_CHUNK_BYTES_MAX } from './limits.js';
 import { chunkByBytes } from './watch-encoder.js';
 
 const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {

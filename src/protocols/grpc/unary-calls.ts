@@ -19,12 +19,12 @@ import type { Clock } from '../../lib/environment.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
-  CALLERS_PER_CONNECTION_MAX,
   REQUEST_TIMEOUT_MS_MAX,
   SLOW_REQUEST_MS,
 } from '../../model/limits.js';
 import type { ProtocolMetrics } from '../../server/protocol.js';
 import type { Attachment, Delivery, Request, Service } from '../../server/service.js';
+import { CALLERS_PER_CONNECTION_MAX } from './limits.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from './principal.js';
 import type { AnyCall, AnyReply } from './recovery-interceptor.js';
 import { toCallStatus } from './status.js';

@@ -5,11 +5,10 @@
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import {
-  HTTP_CACHED_BODIES_MAX,
-  HTTP_CACHED_BODIES_SIZE_FACTOR,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
 } from '../../model/limits.js';
+import { HTTP_CACHED_BODIES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR } from './limits.js';
 
 /** Concatenates lazily produced texts, and yields to the event loop after each slice of them. */
 export async function encodeInSlices(

@@ -25,8 +25,6 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_BODY_BYTES_MAX,
-  HTTP_COMPAT_IDLE_MS_MAX,
-  HTTP_COMPRESSION_BYTES_MIN,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_STALL_TIMEOUT_MS,
 } from '../../model/limits.js';
@@ -48,6 +46,7 @@ import type {
   CompatRoute,
 } from './compat-api.js';
 import { HostCheck } from './host-check.js';
+import { HTTP_COMPAT_IDLE_MS_MAX, HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
 import {
   LongPollLimiter,
   ResponseScheduler,

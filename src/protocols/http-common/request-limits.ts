@@ -19,14 +19,13 @@ import {
   overloadedError,
   RollcallError,
 } from '../../model/errors.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
+import type { SlowClientMonitor } from '../slow-clients.js';
 import {
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_PIPELINED_REQUESTS_MAX,
   HTTP_RESPONSES_AT_ONCE_MAX,
-  HTTP_STALL_TIMEOUT_MS,
   HTTP_WAITING_MAX,
-} from '../../model/limits.js';
-import type { SlowClientMonitor } from '../slow-clients.js';
+} from './limits.js';
 
 /** The minimum cost of a response in the byte budget of one event-loop iteration. */
 const RESPONSE_COST_MIN = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;

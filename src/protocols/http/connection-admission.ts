@@ -8,10 +8,10 @@
 import type { Socket } from 'node:net';
 import { UnauthorizedConnections } from '../../admission/unauthorized-connections.js';
 import { formatRemoteAddress } from '../../lib/net/address.js';
-import { HTTP_CONNECTIONS_MAX } from '../../model/limits.js';
 import type { AdmittedConnection } from '../../server/connection-limiter.js';
 import type { Service } from '../../server/service.js';
 import { toAdmittedConnection } from '../listener.js';
+import { HTTP_CONNECTIONS_MAX } from './limits.js';
 
 export class HttpConnectionAdmission {
   readonly #service: Pick<Service, 'connections' | 'access'>;

@@ -14,14 +14,10 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Clock, Time } from '../../lib/environment.js';
-import {
-  HTTP_REQUEST_MS_MAX,
-  HTTP_STALL_TIMEOUT_MS,
-  HTTP_STREAMS_MAX,
-  HTTP_STREAMS_MEGABYTES_MAX,
-} from '../../model/limits.js';
+import { HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import type { MonitoredConnection, SlowClientMonitor } from '../slow-clients.js';
+import { HTTP_REQUEST_MS_MAX, HTTP_STREAMS_MAX, HTTP_STREAMS_MEGABYTES_MAX } from './limits.js';
 
 type RequestHandler = (request: IncomingMessage, response: ServerResponse) => Promise<unknown>;
 

@@ -15,11 +15,7 @@ import type { Time } from '../../lib/environment.js';
 import { formatHostPort, parseHostPort } from '../../lib/net/address.js';
 import { startTimer } from '../../lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
-import {
-  HTTP_BODIES_BYTES_MAX,
-  HTTP_REQUEST_MS_MAX,
-  HTTP_STALL_TIMEOUT_MS,
-} from '../../model/limits.js';
+import { HTTP_BODIES_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
 import { messageWithoutCode } from '../../rpc/failure.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
 import type { Service } from '../../server/service.js';
@@ -32,6 +28,7 @@ import { createApi } from './api.js';
 import { getDisplayAddress, HttpAuthenticator, type HttpClient, type HttpEnv } from './auth.js';
 import { HttpConnectionAdmission } from './connection-admission.js';
 import { Http2Adapter } from './http2.js';
+import { HTTP_REQUEST_MS_MAX } from './limits.js';
 import { problemResponse } from './problem.js';
 import { serveUiFiles } from './ui/files.js';
 import { serveLogin } from './ui/login.js';

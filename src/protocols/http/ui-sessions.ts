@@ -5,7 +5,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { UsageCounter } from '../../admission/fair-share.js';
 import type { Clock } from '../../lib/environment.js';
-import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from '../../model/limits.js';
+import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from './limits.js';
 
 const SECRET_BYTES = 32;
 

@@ -8,11 +8,7 @@ import { encodeBody } from '../../codec/command.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { NO_SESSION, type Revision } from '../../model/ids.js';
-import {
-  ATTACHMENT_UNSENT_BYTES_MAX,
-  UNAUTHORIZED_FRAME_BYTES_MAX,
-  ZOOKEEPER_FRAME_BYTES_MAX,
-} from '../../model/limits.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
 import { ROOT } from '../../model/path.js';
 import type { Attachment, Delivery, Sink } from '../../server/service.js';
 import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './context.js';
@@ -29,6 +25,7 @@ import { Identity } from './identity.js';
 import { FrameDecoder } from './jute/framing.js';
 import { prepareNames } from './jute/replies.js';
 import { decodeConnect } from './jute/requests.js';
+import { UNAUTHORIZED_FRAME_BYTES_MAX, ZOOKEEPER_FRAME_BYTES_MAX } from './limits.js';
 import { RequestProcessor } from './request-processor.js';
 
 /** A client's socket, or a substitute for one. */

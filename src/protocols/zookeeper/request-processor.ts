@@ -7,11 +7,7 @@
 import { assert } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import { asRevision, NO_SESSION, type Revision } from '../../model/ids.js';
-import {
-  SLOW_REQUEST_MS,
-  ZOOKEEPER_REQUESTS_BYTES_MAX,
-  ZOOKEEPER_REQUESTS_MAX,
-} from '../../model/limits.js';
+import { SLOW_REQUEST_MS } from '../../model/limits.js';
 import type { Query, QueryResult } from '../../server/query.js';
 import type {
   Attachment,
@@ -38,6 +34,7 @@ import {
 import type { RequestType, SetWatchesRequest, ZooKeeperRequest } from './jute/messages.js';
 import { PING_XID } from './jute/opcodes.js';
 import { decodeRequest } from './jute/requests.js';
+import { ZOOKEEPER_REQUESTS_BYTES_MAX, ZOOKEEPER_REQUESTS_MAX } from './limits.js';
 import {
   createNoOpRead,
   createRead,

@@ -19,16 +19,15 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';
 import type { IssuerRule, TokenIdentity } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
+import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../model/limits.js';
 import {
   JWKS_AGE_MS,
-  JWKS_BYTES_MAX,
-  JWKS_FETCH_MS_MAX,
   JWKS_PAUSE_MS,
   JWT_CACHE_ENTRIES_MAX,
   JWT_CHECKS_MAX,
   JWT_LEEWAY_MS,
   JWTS_VERIFIED_AT_ONCE,
-} from '../../model/limits.js';
+} from '../limits.js';
 
 export interface JwtAuthenticatorDeps extends IssuerKeysDeps {
   readonly access: { readonly issuers: ReadonlyMap<string, IssuerRule> };

@@ -8,7 +8,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import { Secret } from '../../lib/secret.js';
 import { invalidArgument, isRollcallError } from '../../model/errors.js';
-import { CREDENTIAL_FILE_BYTES_MAX } from '../../model/limits.js';
+import { CREDENTIAL_FILE_BYTES_MAX } from '../limits.js';
 import {
   type MemberIdentity,
   matchesMember,

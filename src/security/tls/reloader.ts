@@ -6,7 +6,7 @@
  */
 
 import type { Logger } from '../../lib/environment.js';
-import { CREDENTIALS_POLL_INTERVAL_MS } from '../../model/limits.js';
+import { CREDENTIALS_POLL_INTERVAL_MS } from '../limits.js';
 import {
   type CredentialFiles,
   type Credentials,

@@ -14,7 +14,6 @@ import type { Envelope, RemoveRule, SetRule } from '../../model/command.js';
 import { asRevision, NO_SESSION } from '../../model/ids.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
-  AUTHZ_PRECHECK_BYTES_MIN,
   PENDING_BYTES_MAX,
   UNAUTHORIZED_CALLS_MAX,
 } from '../../model/limits.js';
@@ -24,6 +23,7 @@ import { ROOT } from '../../model/path.js';
 import { allowsUnauthenticatedPeers } from '../../model/peer-messages.js';
 import type { ServiceImpact } from '../../state/rbac/revocation.js';
 import type { State } from '../../state/state-machine.js';
+import { AUTHZ_PRECHECK_BYTES_MIN } from '../limits.js';
 import type {
   Delivery,
   Failure,

@@ -4,8 +4,8 @@
  */
 import type { CallWindow } from '../../catalog/service-health.js';
 import type { Clock } from '../../lib/environment.js';
-import { CALL_COUNTS_SHARED_MAX } from '../../model/limits.js';
 import type { CallCount } from '../../model/peer-messages.js';
+import { CALL_COUNTS_SHARED_MAX } from '../limits.js';
 import type { Peers } from '../peers.js';
 import type { CallStatsStore } from './call-stats.js';
 

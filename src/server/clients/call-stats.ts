@@ -29,14 +29,10 @@ import {
 import {
   CALL_REPORT_MS,
   CALL_REPORT_ROWS_MAX,
-  CALLS_BYTES_MAX,
   CALLS_INSTANCE_MINUTES,
-  CALLS_MINUTE_BYTES_MAX,
   CALLS_MINUTES,
-  CALLS_PER_REPORT_MAX,
   CALLS_ROWS_MAX,
   EARLY_CALL_REPORT_BURST,
-  SPLIT_REPORTERS_MAX,
 } from '../../model/limits.js';
 import {
   extractNamespaceRoot,
@@ -46,6 +42,12 @@ import {
 } from '../../model/namespace.js';
 import { validateName } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
+import {
+  CALLS_BYTES_MAX,
+  CALLS_MINUTE_BYTES_MAX,
+  CALLS_PER_REPORT_MAX,
+  SPLIT_REPORTERS_MAX,
+} from '../limits.js';
 import type { AttachOptions } from '../service.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 

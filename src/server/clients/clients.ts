@@ -62,15 +62,8 @@ export function createClientSubsystem(
   const calls = new CallStatsStore({ state, authorizer, clock });
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
-  const reads = new ReadScheduler({
-    ...deps,
-    watches,
-    authorizer,
-    counts,
-    routing,
-    healthOf,
-    wake,
-  });
+  const catalogViews = { counts, routing, healthOf };
+  const reads = new ReadScheduler({ ...deps, ...catalogViews, watches, authorizer, wake });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
   const ticker = new ConnectionTicker(
     { ...deps, connections, reads, reports, authorizer, isUnhealthy },
@@ -97,13 +90,11 @@ export function createClientSubsystem(
   const intake = new RequestAdmission({ ...deps, ...shared, authzPrecheck }, limits);
   return {
     ...shared,
-    counts,
+    ...catalogViews,
     intake,
     authzRecheck,
     ticker,
-    routing,
     callCounts,
-    healthOf,
     connections: connections as ReadonlySet<ClientConnection>,
     /** Connection host for the member's internal requests, which have no client. */
     host,

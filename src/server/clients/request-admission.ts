@@ -16,7 +16,6 @@ import {
   ATTACHMENT_REQUESTS_MAX,
   PENDING_BYTES_MAX,
   PENDING_REQUESTS_MAX,
-  POINT_READS_MAX,
   REQUEST_TIMEOUT_MS_DEFAULT,
   REQUEST_TIMEOUT_MS_MAX,
   RULES_MAX,
@@ -24,6 +23,7 @@ import {
 import { qualifyPath, toNamespaceName } from '../../model/namespace.js';
 import { ROOT, validatePath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
+import { POINT_READS_MAX } from '../limits.js';
 import type {
   AttachSessionRequest,
   Failure,

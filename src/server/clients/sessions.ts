@@ -6,11 +6,6 @@
 import { unreachable } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import { type Index, NO_SESSION, type SessionId } from '../../model/ids.js';
-import {
-  CONFIRMATION_AGE_MS_MAX,
-  SESSION_REPORT_ATTACHMENTS_MAX,
-  TOUCH_AGE_MS_MAX,
-} from '../../model/limits.js';
 import type { SessionAttached } from '../../model/outcome.js';
 import {
   firstMessageNumber,
@@ -19,6 +14,11 @@ import {
   type SessionReportReply,
 } from '../../model/peer-messages.js';
 import type { SessionChange, State } from '../../state/state-machine.js';
+import {
+  CONFIRMATION_AGE_MS_MAX,
+  SESSION_REPORT_ATTACHMENTS_MAX,
+  TOUCH_AGE_MS_MAX,
+} from '../limits.js';
 import type { SessionEnd } from '../service.js';
 import type { ClientConnection } from './connection.js';
 

@@ -6,7 +6,6 @@
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Index } from '../../model/ids.js';
-import { RESTORE_BATCH_BYTES } from '../../model/limits.js';
 import type {
   CheckpointMeta,
   CheckpointRow,
@@ -20,6 +19,7 @@ import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointStore } from '../../storage/checkpoint-store.js';
 import { generateMemberId, type Identity } from '../../storage/identity.js';
 import { createCryptoRandom, openStorage } from '../../storage/open.js';
+import { RESTORE_BATCH_BYTES } from '../limits.js';
 import type { ReplayedState, Survivor } from './survivor.js';
 
 export interface NewEpochOptions {

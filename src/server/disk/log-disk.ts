@@ -4,8 +4,8 @@
  */
 
 import type { Logger } from '../../lib/environment.js';
-import { LOG_FILE_CHECK_INTERVAL_MS } from '../../model/limits.js';
 import type { LogStore } from '../../storage/wal.js';
+import { LOG_FILE_CHECK_INTERVAL_MS } from '../limits.js';
 
 export interface LogDiskDeps {
   readonly log: Pick<LogStore, 'append' | 'hasCurrentSegmentFile'>;

@@ -18,6 +18,10 @@ import {
 } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_INDEX, type Revision } from '../../model/ids.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departures.js';
+import type { ApplyResult, State } from '../../state/state-machine.js';
 import {
   BULK_CHANGE_EVENTS_MAX,
   BULK_CHANGE_SAMPLE_MAX,
@@ -27,11 +31,7 @@ import {
   LEADER_EVENTS_MAX,
   REPLAYED_DEPARTURES_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
-} from '../../model/limits.js';
-import { extractNamespaceRoot } from '../../model/namespace.js';
-import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
-import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departures.js';
-import type { ApplyResult, State } from '../../state/state-machine.js';
+} from '../limits.js';
 
 export class RecentEvents {
   readonly departures = new DepartureCounts();

@@ -8,15 +8,6 @@
 import { assert } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import type { MemberId, Revision } from '../../model/ids.js';
-import {
-  DIGEST_INTERVAL_MS,
-  DIGEST_INTERVAL_REVISIONS,
-  DIGEST_MIN_INTERVAL_MS,
-  DIGEST_MISMATCH_WAIT_MS,
-  DIGESTS_RETAINED,
-  FENCINGS_MAX,
-  FENCINGS_WINDOW_MS,
-} from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
 import type { DigestReport, RememberedProgress } from '../../model/peer-messages.js';
 import type { EntryBatch } from '../../model/raft-log.js';
@@ -27,6 +18,15 @@ import type { LogStore } from '../../storage/wal.js';
 import { proposeBarrier } from '../clients/authz-precheck.js';
 import { type ConnectionHandler, notApplied } from '../clients/connection.js';
 import type { RequestAdmission } from '../clients/request-admission.js';
+import {
+  DIGEST_INTERVAL_MS,
+  DIGEST_INTERVAL_REVISIONS,
+  DIGEST_MIN_INTERVAL_MS,
+  DIGEST_MISMATCH_WAIT_MS,
+  DIGESTS_RETAINED,
+  FENCINGS_MAX,
+  FENCINGS_WINDOW_MS,
+} from '../limits.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import {
   addLeaderEntry,

@@ -11,17 +11,13 @@
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
 import type { SessionId } from '../../model/ids.js';
-import {
-  EXPIRIES_PER_TICK_MAX,
-  MASS_DISCONNECT_SESSIONS_MIN,
-  MASS_DISCONNECT_SHARE,
-  REAPS_PER_TICK_MAX,
-} from '../../model/limits.js';
+import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { SessionReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/view.js';
+import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
 
 export type TimedSession = Pick<
   SessionInfo,

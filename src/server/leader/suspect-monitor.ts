@@ -20,13 +20,13 @@ import type { UpdateSuspect } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_SESSION, type SessionId } from '../../model/ids.js';
 import { isHealthy } from '../../model/instance.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { parentPath } from '../../model/path.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import type { AddressClaim, ServiceMember, SuspectInfo } from '../../state/service-members.js';
 import type { State } from '../../state/state-machine.js';
 import { addressKey } from '../../state/suspects.js';
+import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
 
 /**

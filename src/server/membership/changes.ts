@@ -12,7 +12,6 @@ import { FIRST_VERSION, listFeaturesBetween } from '../../model/cluster-version.
 import type { LeaderCommand } from '../../model/command.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { Index, MemberId, Revision, Term } from '../../model/ids.js';
-import { MEMBERSHIP_REQUESTS_MAX, PENDING_JOINS_MAX } from '../../model/limits.js';
 import {
   type MembershipActor,
   type MembershipRequest,
@@ -31,6 +30,7 @@ import {
 import type { Configuration, ConfiguredMember } from '../../model/raft-log.js';
 import type { ConfigurationProposalResult, Raft } from '../../raft/raft.js';
 import type { State } from '../../state/state-machine.js';
+import { MEMBERSHIP_REQUESTS_MAX, PENDING_JOINS_MAX } from '../limits.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning.js';
 import {

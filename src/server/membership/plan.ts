@@ -10,7 +10,6 @@
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
 import type { MemberId } from '../../model/ids.js';
-import { LEARNERS_MAX, REMOVED_MEMBERS_MAX } from '../../model/limits.js';
 import {
   describeFailureTolerance,
   type MemberAction,
@@ -18,6 +17,7 @@ import {
   VOTER_TARGETS,
 } from '../../model/membership.js';
 import type { Configuration, ConfiguredMember, MembershipChange } from '../../model/raft-log.js';
+import { LEARNERS_MAX, REMOVED_MEMBERS_MAX } from '../limits.js';
 
 /** The leader's view of the members, used as input for planning. */
 export interface ClusterView {

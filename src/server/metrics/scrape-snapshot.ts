@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/environment.js';
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { getDisplayState, isHealthy } from '../../model/instance.js';
-import { INSTANCES_COUNTED_AT_ONCE_MAX, PAGE_BYTES_MAX } from '../../model/limits.js';
+import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
@@ -23,6 +23,7 @@ import { countSubscribers } from '../clients/subscribers.js';
 import type { ConnectionLimiter, Traffic } from '../connection-limiter.js';
 import type { CoreComponents } from '../core.js';
 import type { DepartureCount } from '../events/recent-events.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { Member } from '../member.js';
 import type { MemberView } from '../service.js';
 

@@ -7,7 +7,7 @@ import { ByteReader } from '../../codec/byte-buffer.js';
 import { decodeBody } from '../../codec/command.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { SlowRequest } from '../../model/diagnostics.js';
-import { SLOW_REQUESTS_PER_MINUTE } from '../../model/limits.js';
+import { SLOW_REQUESTS_PER_MINUTE } from '../limits.js';
 import type { ReadRequest, Request, WriteRequest } from '../service.js';
 import { insertIfAmongLargest } from './largest-nodes.js';
 

@@ -9,13 +9,9 @@ import { sleep, withTimeout } from '../../lib/time/timeout.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Revision } from '../../model/ids.js';
-import {
-  BACKUP_CHUNK_BYTES,
-  BACKUP_PAUSE_MS,
-  BACKUP_START_TIMEOUT_MS,
-} from '../../model/limits.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
 import { BARRIER_READ } from '../clients/authz-precheck.js';
+import { BACKUP_CHUNK_BYTES, BACKUP_PAUSE_MS, BACKUP_START_TIMEOUT_MS } from '../limits.js';
 import type { Attachment, Delivery, Service } from '../service.js';
 import type { Checkpointer } from './checkpointer.js';
 

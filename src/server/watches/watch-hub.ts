@@ -11,16 +11,13 @@ import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { assert } from '../../lib/assert.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
 import { asRevision, type Revision } from '../../model/ids.js';
-import {
-  PAGE_BYTES_MAX,
-  PAGE_NODES_MAX,
-  WATCHES_NOTIFIED_AT_ONCE_MAX,
-} from '../../model/limits.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { NO_DATA } from '../../state/row-store.js';
 import type { Tree } from '../../state/state-machine.js';
+import { WATCHES_NOTIFIED_AT_ONCE_MAX } from '../limits.js';
 import type { WatchScope, WatchStart } from '../service.js';
 import { canWatchAsRegistrant, redactNode, WatchAclFilter } from './acl-filter.js';
 import {

@@ -14,19 +14,18 @@ import { memberIdentity } from '../../model/access.js';
 import { minVersionForCommand } from '../../model/cluster-version.js';
 import type { Envelope, LeaderCommand } from '../../model/command.js';
 import { type MemberId, NO_SESSION } from '../../model/ids.js';
+import { PENDING_BYTES_MAX, RAFT_APPEND_BYTES_MAX } from '../../model/limits.js';
+import type { Forward, ForwardReply } from '../../model/peer-messages.js';
+import type { EntryBatch } from '../../model/raft-log.js';
+import type { Raft } from '../../raft/raft.js';
+import type { ClientConnection, Slot } from '../clients/connection.js';
 import {
   CLIENT_INFLIGHT_WRITE_BYTES_MAX,
   EARLY_FORWARDS_BYTES_MAX,
   FAIR_QUEUE_QUANTUM_BYTES,
   INFLIGHT_WRITE_BYTES_MAX,
-  PENDING_BYTES_MAX,
   PENDING_REQUEST_BYTES,
-  RAFT_APPEND_BYTES_MAX,
-} from '../../model/limits.js';
-import type { Forward, ForwardReply } from '../../model/peer-messages.js';
-import type { EntryBatch } from '../../model/raft-log.js';
-import type { Raft } from '../../raft/raft.js';
-import type { ClientConnection, Slot } from '../clients/connection.js';
+} from '../limits.js';
 import type { PeerOutbox } from '../peers.js';
 import type { Tuning } from '../tuning.js';
 

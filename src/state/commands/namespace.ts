@@ -4,10 +4,10 @@
  */
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { CreateNamespace, RemoveNamespace } from '../../model/command.js';
-import { NAMESPACES_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyPath, toNamespaceRoot } from '../../model/namespace.js';
 import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { NAMESPACES_MAX } from '../limits.js';
 import type { NodeRecord } from '../nodes.js';
 import { checkSubtreeSize, listSubtree } from './nodes.js';
 

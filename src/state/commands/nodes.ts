@@ -15,7 +15,6 @@ import {
   type SetData,
 } from '../../model/command.js';
 import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
-import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../../model/limits.js';
 import { ADMIN, CREATE, DELETE, WRITE } from '../../model/node.js';
 import type {
   CreatedOutcome,
@@ -28,6 +27,7 @@ import type {
 import { comparePaths, parentPath } from '../../model/path.js';
 import { resolveAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
+import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import type { NodeRecord } from '../nodes.js';
 import { countSubtree } from '../quotas.js';
 

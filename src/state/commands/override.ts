@@ -5,10 +5,10 @@
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { AuditAction } from '../../model/audit-records.js';
 import type { ExpireOverride, SetOverride } from '../../model/command.js';
-import { OVERRIDES_MAX } from '../../model/limits.js';
 import { DELETE, WRITE } from '../../model/node.js';
 import type { DoneOutcome, RejectedOutcome } from '../../model/outcome.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { OVERRIDES_MAX } from '../limits.js';
 
 const AUDIT_ACTION_BY_OVERRIDE: Readonly<Record<SetOverride['action'], AuditAction>> = {
   drain: 'drain',

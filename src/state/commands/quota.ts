@@ -3,9 +3,9 @@
  * exceed it.
  */
 import type { SetQuota } from '../../model/command.js';
-import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../../model/limits.js';
 import type { DoneOutcome, RejectedOutcome } from '../../model/outcome.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import { countSubtree, type QuotaRecord } from '../quotas.js';
 
 export function applySetQuota(

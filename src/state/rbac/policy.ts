@@ -21,7 +21,7 @@ import {
   type TokenRule,
   type Verb,
 } from '../../model/access.js';
-import { PERMISSION_CACHE_ENTRIES_MAX, RULES_MAX } from '../../model/limits.js';
+import { RULES_MAX } from '../../model/limits.js';
 import {
   extractNamespaceRoot,
   isIdentityValidIn,
@@ -31,6 +31,7 @@ import {
 } from '../../model/namespace.js';
 import { isWithin, parentPath, ROOT } from '../../model/path.js';
 import type { DirtyTracker, TrackedRow } from '../dirty-tracking.js';
+import { PERMISSION_CACHE_ENTRIES_MAX } from '../limits.js';
 import { NamespaceRules, type ResolvedGrant } from './namespace-rules.js';
 
 /**

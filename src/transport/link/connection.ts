@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net';
 import { decodeHello, decodePeerMessages, encodeHello } from '../../codec/peer.js';
 import { Fifo } from '../../lib/collections/queue.js';
+import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
@@ -13,8 +14,7 @@ import {
   PEER_URGENT_QUEUE_BYTES_MAX,
   PEER_WINDOW_BYTES,
   PEER_WINDOW_UPDATE_BYTES,
-} from '../../model/limits.js';
-import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
+} from '../limits.js';
 import type { Payload, Traffic } from '../transport.js';
 import {
   type CloseReason,

@@ -6,7 +6,8 @@
  * complete frames.
  */
 import { crc32 } from 'node:zlib';
-import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../../model/limits.js';
+import { PEER_TEXT_BYTES_MAX } from '../../model/limits.js';
+import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX } from '../limits.js';
 
 const FRAME_KINDS = [
   'hello',

@@ -9,7 +9,7 @@ import { connect, type Socket } from 'node:net';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { mentioning } from '../../support/errors.js';

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
 import {
   createSocketTransport,
   type SocketTransport,

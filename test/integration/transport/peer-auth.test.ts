@@ -7,9 +7,9 @@ import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
 import { isMemberRunning, probeMember } from '../../../src/transport/bootstrap.js';
 import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
 import { encodeFrame, PREFACE } from '../../../src/transport/link/frame.js';
 import {
   computeSecretProof,

@@ -5,11 +5,11 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../../src/api/fault-isolation.js';
+import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/api/limits.js';
 import { SharedTicker } from '../../../src/api/shared-ticker.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
 import { asRevision } from '../../../src/model/ids.js';
-import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/model/limits.js';
 import type { Service, Sink } from '../../../src/server/service.js';
 import { connect } from '../../support/client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';

@@ -7,7 +7,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { until } from '../../support/drill.js';

@@ -15,7 +15,7 @@ import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { HTTP_STREAMS_MAX } from '../../../src/model/limits.js';
+import { HTTP_STREAMS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import {

@@ -5,8 +5,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { HTTP_WAITING_MAX } from '../../../src/model/limits.js';
 import { serializeInstance } from '../../../src/protocols/http/routes/instance-json.js';
+import { HTTP_WAITING_MAX } from '../../../src/protocols/http-common/limits.js';
 import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
 import { toInstanceMessage } from '../../../src/rpc/convert.js';
 import { toJson } from '../../../src/rpc/json.js';

@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/protocols/zookeeper/limits.js';
 import { FAILURES_BEFORE_BACKOFF } from '../../../src/security/auth/failure-backoff.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import {

@@ -11,7 +11,7 @@ import {
   type Discovery,
   type SessionState,
 } from '../../../src/client/index.js';
-import { CONFIRMATION_AGE_MS_MAX } from '../../../src/model/limits.js';
+import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
 import { LiveInstances } from '../../support/live-instances.js';

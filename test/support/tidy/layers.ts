@@ -37,6 +37,7 @@ const SERVER_PARTS = [
 ];
 /** Server files that all server subsystems share. They must not import any subsystem. */
 const SERVER_BASE = [
+  'server/limits.ts',
   'server/service.ts',
   'server/query.ts',
   'server/tuning.ts',
@@ -125,7 +126,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'security', imports: ['model', 'admission', 'codec'], packages: ['node:'] },
   {
     folder: 'security/auth/jwt-authenticator.ts',
-    imports: ['model', 'codec'],
+    imports: ['model', 'codec', 'security/limits.ts'],
     packages: ['jose', 'node:'],
   },
   { folder: 'security/tls/uri-identity.ts', imports: ['model'], isPure: true },
@@ -136,7 +137,7 @@ export const LAYERS: readonly Layer[] = [
     packages: [...GRPC_PACKAGES, 'node:'],
   },
   ...SERVER_BASE.map((folder) => ({ folder, imports: SUBSYSTEM_IMPORTS })),
-  { folder: 'server/disk', imports: ['model', 'storage'], packages: ['node:'] },
+  { folder: 'server/disk', imports: ['model', 'storage', 'server/limits.ts'], packages: ['node:'] },
   { folder: 'server/watches', imports: SUBSYSTEM_IMPORTS },
   { folder: 'server/clients', imports: [...SUBSYSTEM_IMPORTS, 'server/watches', 'catalog'] },
   { folder: 'server/events', imports: SUBSYSTEM_IMPORTS },
@@ -148,6 +149,7 @@ export const LAYERS: readonly Layer[] = [
       'storage/file-disk.ts',
       'server/service.ts',
       'server/protocol.ts',
+      'server/limits.ts',
       'server/disk',
       'server/metrics',
     ],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
-import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../../../src/model/limits.js';
+import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../../../src/raft/limits.js';
 import { ForwardedReads, ReadRounds } from '../../../src/raft/reads.js';
 
 const ticket = (id: number) => ({ from: undefined, id });

@@ -3,9 +3,9 @@
  * of their numbers.
  */
 import { describe, expect, it } from 'vitest';
-import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/model/limits.js';
 import type { Forward } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
+import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/server/limits.js';
 import { ForwardAcceptor } from '../../../src/server/writes/forwarding.js';
 import { OTHER } from './support.js';
 

@@ -3,9 +3,9 @@
  */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
-import { CALL_COUNTS_SHARED_MAX } from '../../../src/model/limits.js';
 import type { CallCount, MemberStatus } from '../../../src/model/peer-messages.js';
 import { ClusterCallCounts } from '../../../src/server/clients/call-counts.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../../src/server/limits.js';
 
 const PEER = asMemberId('00000000000000bb');
 

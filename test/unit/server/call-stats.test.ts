@@ -7,10 +7,11 @@ import { expect, test } from 'vitest';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram.js';
 import type { ServiceReport } from '../../../src/model/call-stats.js';
-import { CALL_REPORT_ROWS_MAX, CALLS_BYTES_MAX } from '../../../src/model/limits.js';
+import { CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/clients/connection.js';
+import { CALLS_BYTES_MAX } from '../../../src/server/limits.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;

@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import { asMemberId, asRevision } from '../../../src/model/ids.js';
-import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/model/limits.js';
 import { DigestComparison } from '../../../src/server/integrity/integrity.js';
+import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/server/limits.js';
 
 const [A, B, C, D, E] = ['a', 'b', 'c', 'd', 'e'].map((name) => asMemberId(name.repeat(16)));
 const rev = asRevision;

@@ -4,13 +4,13 @@
  */
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
+import type { EntryBatch } from '../../../src/model/raft-log.js';
+import { DigestMarkerScheduler } from '../../../src/server/integrity/integrity.js';
 import {
   DIGEST_INTERVAL_MS,
   DIGEST_INTERVAL_REVISIONS,
   DIGEST_MIN_INTERVAL_MS,
-} from '../../../src/model/limits.js';
-import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { DigestMarkerScheduler } from '../../../src/server/integrity/integrity.js';
+} from '../../../src/server/limits.js';
 import { SELF } from './support.js';
 
 let marks: DigestMarkerScheduler;

@@ -4,9 +4,9 @@
  */
 import { expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
-import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/model/limits.js';
 import type { MemberStatus } from '../../../src/model/peer-messages.js';
 import { FencingLimit } from '../../../src/server/integrity/integrity.js';
+import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/server/limits.js';
 import { Peers } from '../../../src/server/peers.js';
 
 it('the fencing limit allows a fixed number of fencings per time window', () => {

@@ -3,7 +3,7 @@
  * member's other work.
  */
 import { expect, test } from 'vitest';
-import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/model/limits.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/limits.js';
 import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
 import { bytes, Driver, register } from '../../support/state/driver.js';
 

@@ -1,6 +1,6 @@
 /** Checks that one client that forwards requests through a member cannot starve other clients. */
 import { expect, test } from 'vitest';
-import { FORWARDED_REQUESTS_MAX } from '../../../src/model/limits.js';
+import { FORWARDED_REQUESTS_MAX } from '../../../src/server/limits.js';
 import { MemberForwarder } from '../../../src/server/member-forwarding.js';
 import type { MemberView } from '../../../src/server/service.js';
 

@@ -1,8 +1,8 @@
 /** Tests the leader's membership decisions, case by case. */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
-import { LEARNERS_MAX } from '../../../src/model/limits.js';
 import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
+import { LEARNERS_MAX } from '../../../src/server/limits.js';
 import {
   type ClusterView,
   planAutomaticChange,

@@ -8,12 +8,12 @@ import {
   NODE_DATA_BYTES_MAX,
   PAGE_BYTES_MAX,
   PAGE_NODES_MAX,
-  POINT_READS_MAX,
   SUSPECT_TIMEOUT_MS_DEFAULT,
   UNPAGED_RESPONSE_BYTES_MAX,
 } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { executeQuery } from '../../../src/server/clients/queries.js';
+import { POINT_READS_MAX } from '../../../src/server/limits.js';
 import type { Query, QueryResult } from '../../../src/server/query.js';
 import { spec } from '../../support/instance.js';
 import { nameListToArray } from '../../support/names.js';

@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody, SetOverride } from '../../../src/model/command.js';
-import { REAPS_PER_TICK_MAX } from '../../../src/model/limits.js';
 import { Reaper } from '../../../src/server/leader/expiry-timers.js';
+import { REAPS_PER_TICK_MAX } from '../../../src/server/limits.js';
 import { create, Driver, register, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
 

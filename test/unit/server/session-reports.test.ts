@@ -6,14 +6,14 @@ import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer.js';
 import { asIndex, asTerm, type SessionId } from '../../../src/model/ids.js';
-import {
-  CONFIRMATION_AGE_MS_MAX,
-  PEER_FRAME_BYTES_MAX,
-  SESSION_REPORT_ATTACHMENTS_MAX,
-  TOUCH_AGE_MS_MAX,
-} from '../../../src/model/limits.js';
 import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
 import { SessionReporter } from '../../../src/server/clients/sessions.js';
+import {
+  CONFIRMATION_AGE_MS_MAX,
+  SESSION_REPORT_ATTACHMENTS_MAX,
+  TOUCH_AGE_MS_MAX,
+} from '../../../src/server/limits.js';
+import { PEER_FRAME_BYTES_MAX } from '../../../src/transport/limits.js';
 import { createStandaloneConnection, sid } from './support.js';
 
 function replyTo(

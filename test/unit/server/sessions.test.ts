@@ -3,7 +3,8 @@
  * is full, and mass expiry.
  */
 import { describe, expect, it } from 'vitest';
-import { EXPIRIES_PER_TICK_MAX, SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
+import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
 import { create } from '../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 

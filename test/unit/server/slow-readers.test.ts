@@ -3,8 +3,8 @@
  * callers that have stopped polling.
  */
 import { expect, it } from 'vitest';
-import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/model/limits.js';
 import type { PollerDelay } from '../../../src/model/peer-messages.js';
+import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/server/limits.js';
 import { SlowReaders } from '../../../src/server/peers.js';
 
 function createFixture(others: readonly (readonly PollerDelay[])[] = []) {

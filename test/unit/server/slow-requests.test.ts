@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { SLOW_REQUESTS_PER_MINUTE } from '../../../src/model/limits.js';
+import { SLOW_REQUESTS_PER_MINUTE } from '../../../src/server/limits.js';
 import { type CompletedRequest, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
 import { create, register } from '../../support/state/driver.js';
 

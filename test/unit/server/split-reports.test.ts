@@ -7,11 +7,11 @@ import { mergeCallPages } from '../../../src/api/call-stats.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import type { Rule } from '../../../src/model/access.js';
-import { SPLIT_REPORTERS_MAX } from '../../../src/model/limits.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { type AccessDenial, ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
+import { SPLIT_REPORTERS_MAX } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/errors.js';
 import { register, set } from '../../support/state/driver.js';
 import {

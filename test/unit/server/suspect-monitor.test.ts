@@ -5,9 +5,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/ids.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../../src/model/limits.js';
 import { SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
 import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
 import { Driver, register } from '../../support/state/driver.js';
 
 const TICK_MS = 100;

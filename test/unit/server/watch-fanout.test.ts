@@ -3,9 +3,9 @@
  * and heartbeats run between slices, and every watcher receives every event in order.
  */
 import { expect, test } from 'vitest';
-import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/model/limits.js';
 import { ConnectionFlusher } from '../../../src/server/clients/clients.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
+import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/server/limits.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { create, Driver, set } from '../../support/state/driver.js';
 

@@ -7,11 +7,11 @@ import { expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/codec/row.js';
 import type { AuditAction } from '../../../src/model/audit-records.js';
 import { asRevision } from '../../../src/model/ids.js';
-import { AUDIT_ENTRIES_MAX } from '../../../src/model/limits.js';
 import { qualifyName, toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ROOT } from '../../../src/model/path.js';
 import { AuditLog } from '../../../src/state/audit.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
+import { AUDIT_ENTRIES_MAX } from '../../../src/state/limits.js';
 
 class AuditFixture {
   readonly log = new AuditLog(new DirtyTracker());

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { Register, SetOverride } from '../../../src/model/command.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
-import { OVERRIDES_MAX } from '../../../src/model/limits.js';
+import { OVERRIDES_MAX } from '../../../src/state/limits.js';
 import {
   bytes,
   create,

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
-import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/model/limits.js';
+import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/state/limits.js';
 import {
   bytes,
   create,

@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
 import { PeerConnectionLimiter } from '../../../src/transport/peer-server.js';
 
 class FakeSocket extends EventEmitter {

@@ -5,14 +5,14 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { encodeHello } from '../../../src/codec/peer.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
   PEER_FRAME_BYTES_MAX,
   PEER_WINDOW_BYTES,
   PEER_WINDOW_UPDATE_BYTES,
-} from '../../../src/model/limits.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
+} from '../../../src/transport/limits.js';
 import {
   LinkReader,
   type LinkReaderHandler,

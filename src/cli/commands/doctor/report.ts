@@ -18,12 +18,9 @@ import {
 import { describeHealth } from '../../../format/service-health.js';
 import { tokenWarning } from '../../../format/tokens.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
-import {
-  CONNECTIONS_MAX,
-  DESCRIPTORS_RESERVED,
-  DISK_FREE_BYTES_LOW,
-} from '../../../model/limits.js';
+import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
+import { DESCRIPTORS_RESERVED } from '../../limits.js';
 import { printable } from '../../output.js';
 
 const SEVERITIES: readonly Severity[] = ['broken', 'warning'];

@@ -13,8 +13,8 @@ import {
   KUBERNETES_PAGES_MAX,
 } from '../../../model/client-limits.js';
 import type { InstanceSpec, InstanceState } from '../../../model/instance.js';
-import { EXPORT_LINE_BYTES_MAX } from '../../../model/limits.js';
 import { type DirectRequest, fetchDirectly } from '../../direct-fetch.js';
+import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
 import {
   decodeBodyStream,
   type MirrorSource,

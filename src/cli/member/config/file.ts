@@ -7,7 +7,7 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
-import { CONFIG_BYTES_MAX } from '../../../model/limits.js';
+import { CONFIG_BYTES_MAX } from '../../limits.js';
 import { type RawSetting, type RawSettings, SETTING_NAMES } from './settings.js';
 
 export interface FileSettings {

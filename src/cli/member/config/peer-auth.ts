@@ -9,13 +9,13 @@ import * as v from 'valibot';
 import type { Logger } from '../../../lib/environment.js';
 import { Secret } from '../../../lib/secret.js';
 import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
-import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../../model/limits.js';
 import { SECRET_MODES, type SecretMode } from '../../../security/auth/join-secret.js';
 import { type CredentialFiles, readCredentials } from '../../../security/tls/credentials.js';
 import { CredentialReloader } from '../../../security/tls/reloader.js';
 import type { PeerAuthConfig } from '../../../server/disaster-recovery/recover.js';
 import type { MemberConfig } from '../../../server/main.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
+import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../limits.js';
 
 const FILE_RULE = 'must be a file';
 const FILE_SCHEMA = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));

@@ -14,13 +14,12 @@ import type { Socket } from 'node:net';
 import { quotaKey, type SharedBudget } from '../../../admission/fair-share.js';
 import {
   READ_BYTES_MIN,
-  UNAUTHORIZED_BYTES_GUARANTEED,
   UNAUTHORIZED_CALLS_GUARANTEED,
   UNAUTHORIZED_CALLS_MAX,
-  UNFINISHED_REQUESTS_BYTES_MAX,
 } from '../../../model/limits.js';
 import { isFromThisMachine } from '../../listener.js';
 import { RequestScheduler } from '../../request-scheduler.js';
+import { UNAUTHORIZED_BYTES_GUARANTEED, UNFINISHED_REQUESTS_BYTES_MAX } from '../limits.js';
 import {
   type CallConnection,
   type CallOptions,

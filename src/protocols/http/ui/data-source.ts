@@ -18,12 +18,12 @@ import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NO_INDEX } from '../../../model/ids.js';
-import { UI_CACHED_RESPONSES_MAX } from '../../../model/limits.js';
 import { services } from '../../../rpc/definitions.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
 import { toPlainMessage } from '../../../rpc/schema.js';
 import type { Query, QueryResult } from '../../../server/query.js';
 import type { Service } from '../../../server/service.js';
+import { UI_CACHED_RESPONSES_MAX } from '../limits.js';
 import type { RouteDeps } from '../routes/route.js';
 
 export interface Viewer {

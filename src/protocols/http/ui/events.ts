@@ -10,9 +10,9 @@ import {
 } from '../../../format/cluster-events.js';
 import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
 import { NO_INDEX } from '../../../model/ids.js';
-import { UI_ROWS_MAX } from '../../../model/limits.js';
 import type { EventRow, EventsView } from '../../../model/ui-views.js';
 import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
+import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query.js';
 

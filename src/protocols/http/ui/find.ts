@@ -3,9 +3,9 @@
  * server types its name.
  */
 import { SERVICES_ROOT } from '../../../codec/instance.js';
-import { UI_SEARCH_RESULTS_MAX } from '../../../model/limits.js';
 import { ROOT } from '../../../model/path.js';
 import type { SearchView } from '../../../model/ui-views.js';
+import { UI_SEARCH_RESULTS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { toDepartureRow } from './departures.js';
 import { buildEventsView } from './events.js';

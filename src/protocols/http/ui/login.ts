@@ -2,8 +2,8 @@
 import type { Hono } from 'hono';
 import { quotaKey } from '../../../admission/fair-share.js';
 import { invalidArgument, RollcallError } from '../../../model/errors.js';
-import { UI_SESSION_MS_MAX } from '../../../model/limits.js';
 import { type HttpAuthenticator, type HttpEnv, isSameOrigin } from '../auth.js';
+import { UI_SESSION_MS_MAX } from '../limits.js';
 import { problemResponse } from '../problem.js';
 import { type Request, readJsonBody } from '../routes/request.js';
 

@@ -22,9 +22,9 @@ import { describeSession } from '../../../format/names.js';
 import { asSentence } from '../../../format/sentence.js';
 import { tokenWarning } from '../../../format/tokens.js';
 import { NO_SESSION } from '../../../model/ids.js';
-import { UI_ROWS_MAX } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
 import type { ClusterView, HealthIssue, MemberRow } from '../../../model/ui-views.js';
+import { UI_ROWS_MAX } from '../limits.js';
 import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
 
 export async function getClusterStatus(source: ViewDataSource): Promise<ClusterStatus | undefined> {

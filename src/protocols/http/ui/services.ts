@@ -6,7 +6,6 @@
 import { withMissingCount } from '../../../api/catalog.js';
 import { describeHealthReason, describeServiceHealth } from '../../../format/service-health.js';
 import { findSimilarNames } from '../../../lib/did-you-mean.js';
-import { UI_ROWS_MAX } from '../../../model/limits.js';
 import { compareHealth, type HealthReason } from '../../../model/service-health.js';
 import type {
   HealthIssue,
@@ -15,6 +14,7 @@ import type {
   ServicesView,
 } from '../../../model/ui-views.js';
 import type { QueryResult } from '../../../server/query.js';
+import { UI_ROWS_MAX } from '../limits.js';
 import { getRecentCallStats } from './calls.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query.js';

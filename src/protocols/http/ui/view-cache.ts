@@ -8,14 +8,14 @@ import { UsageCounter, withinFairShare } from '../../../admission/fair-share.js'
 import { SERVICES_ROOT, servicePath } from '../../../codec/instance.js';
 import type { Cancel } from '../../../lib/environment.js';
 import { overloadedError } from '../../../model/errors.js';
+import { ROOT } from '../../../model/path.js';
+import type { ViewMetadata, Views } from '../../../model/ui-views.js';
 import {
   UI_CACHED_VIEWS_MAX,
   UI_CPU_SHARE_MAX,
   UI_REFRESH_INTERVAL_MS,
   UI_VIEW_IDLE_MS,
-} from '../../../model/limits.js';
-import { ROOT } from '../../../model/path.js';
-import type { ViewMetadata, Views } from '../../../model/ui-views.js';
+} from '../limits.js';
 import { ViewDataCache, ViewDataSource, type ViewDeps, type Viewer } from './data-source.js';
 import { buildEventsView } from './events.js';
 import { buildSearchView } from './find.js';

@@ -10,9 +10,9 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { openBackup, verifyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
 import { fetchBackup } from '../../../../src/cli/backup/save.js';
-import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/model/limits.js';
 import { backup } from '../../../../src/protocols/grpc/backup.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/context.js';
+import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/protocols/grpc/limits.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 
 const NEVER_ABORTED = new AbortController().signal;

@@ -9,9 +9,12 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { toSplitFields } from '../../../../src/catalog/split.js';
 import type { SubscribeResponse } from '../../../../src/gen/index.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { SNAPSHOTS_AT_ONCE_MAX, SUBSCRIPTIONS_WAITING_MAX } from '../../../../src/model/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/context.js';
+import {
+  SNAPSHOTS_AT_ONCE_MAX,
+  SUBSCRIPTIONS_WAITING_MAX,
+} from '../../../../src/protocols/grpc/limits.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
 import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';

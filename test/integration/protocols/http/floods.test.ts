@@ -11,10 +11,10 @@ import { SharedBudget } from '../../../../src/admission/fair-share.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import {
   HTTP_BODIES_BYTES_MAX,
-  HTTP_CONNECTIONS_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_PIPELINED_REQUESTS_MAX,
 } from '../../../../src/model/limits.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../../src/protocols/http/limits.js';
+import { HTTP_PIPELINED_REQUESTS_MAX } from '../../../../src/protocols/http-common/limits.js';
 import {
   ResponseScheduler,
   readBody,

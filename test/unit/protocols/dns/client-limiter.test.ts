@@ -4,14 +4,14 @@
  */
 import { expect, test } from 'vitest';
 import {
-  DNS_QUERIES_PER_SECOND_MAX,
-  DNS_REFUSALS_PER_SECOND_MAX,
-} from '../../../../src/model/limits.js';
-import {
   DnsClientLimiter,
   PRIVATE_RANGES,
   parseIpRanges,
 } from '../../../../src/protocols/dns/client-limiter.js';
+import {
+  DNS_QUERIES_PER_SECOND_MAX,
+  DNS_REFUSALS_PER_SECOND_MAX,
+} from '../../../../src/protocols/dns/limits.js';
 
 const createDefaultLimiter = () => new DnsClientLimiter(parseIpRanges(PRIVATE_RANGES)!);
 /**

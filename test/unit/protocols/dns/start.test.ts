@@ -4,8 +4,8 @@
  */
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
-import { DNS_WAITING_MAX } from '../../../../src/model/limits.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
+import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import type { Delivery, Sink } from '../../../../src/server/service.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';

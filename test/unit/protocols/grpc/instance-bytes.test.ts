@@ -5,9 +5,9 @@
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import { asRevision } from '../../../../src/model/ids.js';
-import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from '../../../../src/model/limits.js';
 import type { NodeStat, TreeNode } from '../../../../src/model/node.js';
 import { EncodedInstanceCache } from '../../../../src/protocols/grpc/instance-bytes.js';
+import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from '../../../../src/protocols/grpc/limits.js';
 import { toInstanceMessage } from '../../../../src/rpc/convert.js';
 import { codec } from '../../../../src/rpc/definitions.js';
 import { instanceNode } from '../../../support/instance.js';

@@ -1,16 +1,18 @@
 import { expect, test, vi } from 'vitest';
 import {
-  HTTP_CACHED_BODIES_MAX,
-  HTTP_CACHED_BODIES_SIZE_FACTOR,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
-  HTTP_RESPONSES_AT_ONCE_MAX,
 } from '../../../../src/model/limits.js';
 import {
   BodyCache,
   encodeInSlices,
   joinLazily,
 } from '../../../../src/protocols/http-common/bodies.js';
+import {
+  HTTP_CACHED_BODIES_MAX,
+  HTTP_CACHED_BODIES_SIZE_FACTOR,
+  HTTP_RESPONSES_AT_ONCE_MAX,
+} from '../../../../src/protocols/http-common/limits.js';
 import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
 
 /** Creates a fake event loop whose iterations the test runs by hand. */

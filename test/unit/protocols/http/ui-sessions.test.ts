@@ -4,7 +4,7 @@ import {
   UI_SESSION_IDLE_MS_MAX,
   UI_SESSION_MS_MAX,
   UI_SESSIONS_MAX,
-} from '../../../../src/model/limits.js';
+} from '../../../../src/protocols/http/limits.js';
 import { UiSessions } from '../../../../src/protocols/http/ui-sessions.js';
 
 function createTable() {

@@ -7,11 +7,11 @@ import { applySpecDefaults } from '../../../../src/catalog/spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import type { BulkChangeEvent, CommonAttribute } from '../../../../src/model/cluster-events.js';
 import { asTerm } from '../../../../src/model/ids.js';
+import { DepartureIndex, RecentEvents } from '../../../../src/server/events/recent-events.js';
 import {
   BULK_CHANGE_EVENTS_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
-} from '../../../../src/model/limits.js';
-import { DepartureIndex, RecentEvents } from '../../../../src/server/events/recent-events.js';
+} from '../../../../src/server/limits.js';
 import { Driver, register, remove, START_TIME_MS } from '../../../support/state/driver.js';
 
 class EventsFixture {

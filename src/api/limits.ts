@@ -1,0 +1,23 @@
+/** Limits of the operations that all protocols share, each with the reason for its value. */
+
+/**
+ * Maximum number of polling clients tracked per service, by address. The slowest one determines how
+ * long a server drains.
+ */
+export const POLLERS_PER_SERVICE_MAX = 1_000;
+/**
+ * Maximum number of changes retained per cached service, so that a polling client can receive the
+ * ones it missed incrementally.
+ */
+export const CATALOG_CACHE_CHANGES_MAX = 256;
+/**
+ * Maximum number of instances loaded into the catalog cache without yielding (a few milliseconds).
+ */
+export const CATALOG_CACHE_READ_BATCH_MAX = 500;
+/**
+ * Maximum number of empty, unused services in the catalog cache, as created by queries for unknown
+ * names (about 10 KB each).
+ */
+export const CATALOG_CACHE_EMPTY_SERVICES_MAX = 256;
+/** Maximum number of nodes in the report of the largest nodes. */
+export const LARGEST_NODES_MAX = 100;

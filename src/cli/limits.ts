@@ -1,0 +1,24 @@
+/** Limits of the CLI, each with the reason for its value. */
+import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
+
+/**
+ * Maximum length of one line of a tree export: the largest node data at six JSON characters per
+ * byte, plus the other fields.
+ */
+export const EXPORT_LINE_BYTES_MAX = 6 * NODE_DATA_BYTES_MAX + 64 * 1024;
+/**
+ * Maximum size of a configuration file. It is far more than any configuration needs, and still
+ * quick to read.
+ */
+export const CONFIG_BYTES_MAX = 64 * 1024;
+/**
+ * Minimum length of a join secret. It must resist brute force by an attacker who has captured a
+ * member's authentication handshake.
+ */
+export const JOIN_SECRET_BYTES_MIN = 16;
+export const JOIN_SECRET_BYTES_MAX = 1024;
+/**
+ * File descriptors that client connections may not use, reserved for peers, the log, the state and
+ * metrics. If the descriptor limit is low, half of it is reserved.
+ */
+export const DESCRIPTORS_RESERVED = 512;

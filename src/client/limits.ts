@@ -1,0 +1,14 @@
+/** Limits of the SDK, each with the reason for its value. */
+
+/** Assumed bound on the relative rate error of two monotonic clocks. */
+export const CLOCK_RATE_ERROR = 0.05;
+/**
+ * Maximum number of concurrent holders of a semaphore. Each waiter reads the queue of all holders,
+ * which can take a few hundred kilobytes.
+ */
+export const SEMAPHORE_LIMIT_MAX = 1_000;
+/**
+ * The shorter report delay that a caller uses when calls to the new version of a split service
+ * fail, so that a rollout can be rolled back within seconds.
+ */
+export const EARLY_CALL_REPORT_MS = 1_000;

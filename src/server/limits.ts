@@ -1,0 +1,247 @@
+/** Limits of a member, each with the reason for its value. */
+
+// ---- The tree ----
+/** Maximum number of point reads in one batch, which takes a few milliseconds to serve. */
+export const POINT_READS_MAX = 10_000;
+
+// ---- Sessions ----
+/** Streams become STALE when the leader's last confirmation is older than this (contract 8). */
+export const CONFIRMATION_AGE_MS_MAX = 1_500;
+/**
+ * A session touch that no leader has confirmed within this time is dropped, and the client sends
+ * another. This is longer than streams stay LIVE, so that members that are busy for a few seconds
+ * do not expire all sessions, but much shorter than typical session timeouts.
+ */
+export const TOUCH_AGE_MS_MAX = 4_000;
+/**
+ * Maximum number of sessions in one session report message. At 13 bytes each, this stays well below
+ * PEER_FRAME_BYTES_MAX.
+ */
+export const SESSION_REPORT_ATTACHMENTS_MAX = 100_000;
+/**
+ * Maximum number of session expiries proposed per session tick. The same limit applies to sessions
+ * closed for missing permissions. It bounds the work, so that heartbeats are not delayed.
+ */
+export const EXPIRIES_PER_TICK_MAX = 200;
+
+// ---- Background tasks of the leader ----
+/**
+ * A container node is deleted this long after its last child. ZooKeeper's container check interval
+ * is the same.
+ */
+export const CONTAINER_IDLE_MS = 60_000;
+/**
+ * Maximum number of node reaps and override expiries proposed per session tick, to bound the work.
+ */
+export const REAPS_PER_TICK_MAX = 200;
+/** Number of revisions between two comparisons of the members' state digests. */
+export const DIGEST_INTERVAL_REVISIONS = 256;
+/**
+ * Time between two state digest comparisons at a low write rate, so that a quiet cluster is also
+ * checked after a change.
+ */
+export const DIGEST_INTERVAL_MS = 5_000;
+/**
+ * Number of recent state digests retained per member, because a slower member may still need to
+ * compare them.
+ */
+export const DIGESTS_RETAINED = 8;
+/**
+ * How long members with mismatching digests wait for a member that has not reported yet, before
+ * they stop serving.
+ */
+export const DIGEST_MISMATCH_WAIT_MS = 1_000;
+/**
+ * Minimum time between two digest markers triggered by a connecting peer, so that flapping links
+ * cannot fill the log.
+ */
+export const DIGEST_MIN_INTERVAL_MS = 250;
+/**
+ * Maximum number of in-process restarts of a fenced member within FENCINGS_WINDOW_MS. After that,
+ * the process exits.
+ */
+export const FENCINGS_MAX = 3;
+export const FENCINGS_WINDOW_MS = 600_000;
+
+// ---- A member ----
+/** Approximate memory overhead of a pending request in addition to its body. */
+export const PENDING_REQUEST_BYTES = 512;
+/**
+ * Maximum bytes of writes in flight to the leader: a few milliseconds of disk time, or two
+ * maximum-size writes. Further writes wait in their client's fair queue.
+ */
+export const INFLIGHT_WRITE_BYTES_MAX = 2 * 1024 * 1024;
+/**
+ * Maximum in-flight write bytes per quota key; one larger write is allowed. Other clients wait
+ * while every disk writes these bytes, and a full megabyte takes tens of milliseconds.
+ */
+export const CLIENT_INFLIGHT_WRITE_BYTES_MAX = 512 * 1024;
+/**
+ * Bytes that one fair queue may release per round-robin turn. It always releases at least one
+ * write.
+ */
+export const FAIR_QUEUE_QUANTUM_BYTES = 64 * 1024;
+/** Maximum number of open calls per member across all connections (about 2 KB each). */
+export const CALLS_MAX = 250_000;
+/**
+ * Maximum number of instances that a metrics scrape counts without yielding (a few milliseconds).
+ */
+export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
+/**
+ * A write of at least this size that the access rules deny is logged without its body. For smaller
+ * writes, the body costs less than a second log entry.
+ */
+export const AUTHZ_PRECHECK_BYTES_MIN = 1024;
+/** Maximum drain wait, so that a very slow poller cannot delay every rolling deploy. */
+export const DRAIN_WAIT_MS_MAX = 20_000;
+/**
+ * Maximum number of polled services whose propagation delay a member reports to its peers, twice a
+ * second.
+ */
+export const POLLED_SERVICES_REPORTED_MAX = 64;
+/**
+ * A checkpoint is taken after this many entries, or when the byte or time threshold is reached.
+ * This bounds log replay at startup to about a second.
+ */
+export const CHECKPOINT_ENTRIES = 256 * 1024;
+/** A checkpoint is taken after this many bytes of log. */
+export const CHECKPOINT_BYTES = 16 * 1024 * 1024;
+export const CHECKPOINT_INTERVAL_MS = 5_000;
+/**
+ * Minimum bytes of recent log retained on disk and in memory for lagging members: seconds at peak
+ * write rate, hours when quiet. A member that is further behind receives a snapshot.
+ */
+export const LOG_RETAINED_BYTES = 8 * 1024 * 1024;
+/**
+ * How often a member checks that its log still exists on disk. This bounds how long it acknowledges
+ * writes to a manually deleted log.
+ */
+export const LOG_FILE_CHECK_INTERVAL_MS = 1_000;
+/**
+ * Maximum log retained for members that are fetching a checkpoint. Beyond this, they must start
+ * over with a newer checkpoint.
+ */
+export const CHECKPOINT_HELD_LOG_BYTES_MAX = 1024 * 1024 * 1024;
+/** Maximum time that synchronous work may run before yielding to the event loop. */
+export const SLICE_MS_MAX = 10;
+/**
+ * Maximum number of bulk change events that a member retains (about 1 KB each): hours of activity
+ * in a busy cluster.
+ */
+export const BULK_CHANGE_EVENTS_MAX = 1_000;
+/**
+ * Maximum number of departed instances whose bulk change event a member tracks (about 100 bytes
+ * each). At least the most recent half of this number is always retained.
+ */
+export const TRACKED_DEPARTED_INSTANCES_MAX = 50_000;
+/**
+ * Maximum number of departure records replayed into the recent events at startup or after a
+ * snapshot is installed (a few milliseconds of work).
+ */
+export const REPLAYED_DEPARTURES_MAX = 2_000;
+/** Maximum number of leader change events that a member retains. */
+export const LEADER_EVENTS_MAX = 200;
+/**
+ * Maximum number of instances of a bulk change that are inspected individually (a few microseconds
+ * each). Further instances are sampled.
+ */
+export const BULK_CHANGE_SAMPLE_MAX = 1_000;
+/**
+ * Instances with larger JSON data are not inspected for common attributes, because parsing them
+ * would block every member.
+ */
+export const COMMON_ATTRIBUTE_DATA_BYTES_MAX = 16 * 1024;
+/**
+ * Maximum length of a zone, host or version in a bulk change event. Real names are shorter, and
+ * each of a thousand events retains several.
+ */
+export const COMMON_ATTRIBUTE_CHARACTERS_MAX = 128;
+/**
+ * Maximum number of distinct values tracked per common attribute: enough to identify a few faulty
+ * hosts or services, not a whole fleet.
+ */
+export const COMMON_ATTRIBUTE_VALUES_MAX = 32;
+/** Number of slow requests retained for each minute of the last hour. */
+export const SLOW_REQUESTS_PER_MINUTE = 5;
+
+// ---- Call statistics ----
+/**
+ * Sanity limit on the call count in one report. No caller accumulates this many, even while all
+ * members are unreachable.
+ */
+export const CALLS_PER_REPORT_MAX = 1_000_000_000;
+/**
+ * Memory limit for all call statistics: 15 minutes of 5,000 instances. The oldest data is evicted
+ * first.
+ */
+export const CALLS_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * Memory limit for one minute of call statistics, shared among all reporters. The rows that arrive
+ * last, and are dropped, belong to the least-called instances.
+ */
+export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
+/**
+ * Identities whose reports on a split service a member keeps for each step, at up to 3 KiB each.
+ * Reports of further identities do not count towards the split.
+ */
+export const SPLIT_REPORTERS_MAX = 256;
+/**
+ * Maximum number of services whose call counts a member includes in each status message (about 5
+ * KiB).
+ */
+export const CALL_COUNTS_SHARED_MAX = 256;
+
+// ---- Messages ----
+/**
+ * Maximum number of pending membership requests per member. Operators and joining members each send
+ * one at a time.
+ */
+export const MEMBERSHIP_REQUESTS_MAX = 64;
+/**
+ * Maximum number of client requests that a member forwards to other members concurrently, shared
+ * fairly among clients. A CLI command sends a few to each member, and each request uses its own
+ * connection.
+ */
+export const FORWARDED_REQUESTS_MAX = 64;
+/**
+ * Maximum number of learners. Each needs a link from every member and an entry in every
+ * configuration. At the limit, unreachable learners are evicted.
+ */
+export const LEARNERS_MAX = 128;
+/**
+ * Maximum number of removed member ids that are remembered. A member removed earlier is so far
+ * behind that the others ignore it anyway.
+ */
+export const REMOVED_MEMBERS_MAX = 1024;
+/** Maximum number of joining members with barred names that wait for an operator's approval. */
+export const PENDING_JOINS_MAX = 64;
+/**
+ * Maximum bytes of forwarded writes per member that a new leader buffers until it accepts writes.
+ * Any excess is resent. This is larger than a sender's window.
+ */
+export const EARLY_FORWARDS_BYTES_MAX = 16 * 1024 * 1024;
+
+// ---- Backups ----
+/**
+ * Bytes of rows that a member reads and checksums in one chunk of a backup (a few milliseconds of
+ * work).
+ */
+export const BACKUP_CHUNK_BYTES = 128 * 1024;
+/** Pause between two backup chunks. A gigabyte still takes only minutes. */
+export const BACKUP_PAUSE_MS = 5;
+/**
+ * Timeout for starting a backup: a majority must confirm the commit index, and the state must be
+ * written to disk.
+ */
+export const BACKUP_START_TIMEOUT_MS = 30_000;
+/** Bytes of rows that a restore writes in one batch. The next batch is read in the meantime. */
+export const RESTORE_BATCH_BYTES = 2 * 1024 * 1024;
+
+// ---- Raft ----
+/** Maximum number of watches per member (about 500 bytes each). */
+export const WATCHES_MAX = 1_000_000;
+/**
+ * Maximum number of watches notified of one change without yielding (a few milliseconds). The
+ * others catch up from the event history in later event loop iterations.
+ */
+export const WATCHES_NOTIFIED_AT_ONCE_MAX = 5_000;

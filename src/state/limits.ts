@@ -1,0 +1,93 @@
+/** Limits of the state machine, each with the reason for its value. */
+
+// ---- The tree ----
+/**
+ * Maximum number of nodes in one recursive delete, which keeps its apply time near SLICE_MS_MAX.
+ * Larger subtrees are deleted in batches.
+ */
+export const DELETE_TREE_NODES_MAX = 10_000;
+/** Maximum number of nodes visited synchronously to count a subtree (about 10 ms). */
+export const SUBTREE_WALK_NODES_MAX = 100_000;
+/**
+ * Maximum number of quotas. A quota is checked on every change in its subtree, and operators
+ * usually set only a few.
+ */
+export const QUOTAS_MAX = 1_000;
+/**
+ * Maximum number of namespaces (environments, teams, running tests). Each costs one node, plus a
+ * lookup in queries that span all namespaces.
+ */
+export const NAMESPACES_MAX = 1_000;
+/**
+ * Maximum number of operator overrides (drained or blocked instances). This exceeds any manually
+ * managed fleet.
+ */
+export const OVERRIDES_MAX = 10_000;
+/** Maximum number of departure records across all services (about 200 bytes each). */
+export const DEPARTURES_MAX = 20_000;
+/**
+ * Maximum number of clients whose resolved grants are cached. The grants are recomputed after the
+ * access rules change.
+ */
+export const PERMISSION_CACHE_ENTRIES_MAX = 20_000;
+/** Maximum number of audit log entries: about a year of operator actions for a busy team. */
+export const AUDIT_ENTRIES_MAX = 10_000;
+
+// ---- Value history ----
+/**
+ * A value that was current for at least this long counts as having been in use, regardless of which
+ * client overwrites it.
+ */
+export const VALUE_HISTORY_STABLE_MS = 10_000;
+/**
+ * Maximum number of old values retained per path: about a month for a setting that changes every
+ * other day.
+ */
+export const VALUE_HISTORY_PER_PATH_MAX = 20;
+/**
+ * Maximum number of short-lived old values per path, so that rapid writes by many clients cannot
+ * evict values that were in use.
+ */
+export const VALUE_HISTORY_SHORT_LIVED_MAX = 10;
+/**
+ * Rate limit window for recording short-lived values: at most VALUE_HISTORY_SHORT_LIVED_MAX per
+ * path in this time. A busy shared counter therefore costs almost nothing.
+ */
+export const VALUE_HISTORY_SHORT_LIVED_WINDOW_MS = VALUE_HISTORY_STABLE_MS;
+/**
+ * Maximum size of the value history of one path, including per-value overhead: a quarter of the
+ * largest node.
+ */
+export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
+/**
+ * Maximum size of the value history of all paths. It equals the size of the watch event history.
+ */
+export const VALUE_HISTORY_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * Maximum bytes that one change may add to the value history. Evicting small entries to make room
+ * for that much takes about 10 ms.
+ */
+export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * Measured memory overhead of each value history entry beyond its row. The same amount is charged
+ * once more per path.
+ */
+export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
+
+// ---- Sessions ----
+/** Maximum size of the results that one session stores for deduplicating retries. */
+export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
+/**
+ * Maximum number of suspects in the cluster. Beyond this, an instance that times out is removed
+ * immediately.
+ */
+export const SUSPECTS_MAX = 100_000;
+/** Maximum total data size of all suspects: 100,000 instances of typical size. */
+export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
+
+// ---- A member ----
+/**
+ * Maximum bytes of rows encoded in one slice of a checkpoint, so that a slice stays well within
+ * SLICE_MS_MAX.
+ */
+export const CHECKPOINT_SLICE_BYTES_MAX = 1024 * 1024;

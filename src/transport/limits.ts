@@ -1,0 +1,52 @@
+/** Limits of the peer transport, each with the reason for its value. */
+
+/**
+ * Maximum number of connections on the peer port, which any host can connect to. Each member needs
+ * a few. This is a quarter of DESCRIPTORS_RESERVED, and gives a real member time to authenticate
+ * amid a thousand unauthenticated connections per second.
+ */
+export const PEER_CONNECTIONS_MAX = 128;
+/**
+ * Timeout for a connecting peer to authenticate as a member, including TLS: several round trips on
+ * a busy machine.
+ */
+export const PEER_AUTH_TIMEOUT_MS = 5_000;
+/**
+ * Maximum number of open streams per peer connection. Peer links, state transfers and bootstrap
+ * each use their own connection.
+ */
+export const PEER_STREAMS_MAX = 8;
+/**
+ * Maximum size of an RPC request on the peer port. A bootstrap request lists all initial members.
+ * Responses may be larger, but only members send them.
+ */
+export const PEER_REQUEST_BYTES_MAX = 64 * 1024;
+/** Maximum size of a frame between members. A heartbeat never waits behind more data than this. */
+export const PEER_FRAME_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * Appends and forwarded writes are split into chunks of this size, so that one chunk is written
+ * while the next is prepared.
+ */
+export const PEER_CHUNK_BYTES = 32 * 1024;
+/**
+ * Maximum bytes of appends and forwarded writes queued for one peer. Raft's in-flight append window
+ * stays well below this.
+ */
+export const PEER_BULK_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum bytes of votes, heartbeats and responses queued for one peer: many seconds' worth. */
+export const PEER_URGENT_QUEUE_BYTES_MAX = 1024 * 1024;
+/**
+ * Flow control window of a peer link in each direction. At 2 Mbit/s, a ping behind a full window
+ * still arrives within its timeout.
+ */
+export const PEER_WINDOW_BYTES = 256 * 1024;
+/**
+ * A member sends a flow control update after reading this many bytes. It is a quarter of the
+ * window, so that the sender does not stall.
+ */
+export const PEER_WINDOW_UPDATE_BYTES = 64 * 1024;
+/**
+ * Maximum number of addresses of one DNS name that are contacted concurrently. One response
+ * suffices, because every member knows the whole cluster.
+ */
+export const NAME_ADDRESSES_MAX = 32;
