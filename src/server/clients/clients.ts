@@ -57,12 +57,7 @@ export function createClientSubsystem(
   const reports = new SessionReporter(boot, () => state.tree.revision);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
   const authorizer = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
-  const counts = new InstanceCounts(state);
-  const routing = new RoutingIndex(state);
-  const calls = new CallStatsStore({ state, authorizer, clock });
-  const callCounts = new ClusterCallCounts({ ...deps, calls });
-  const healthOf = createHealthReader({ counts, callCounts, clock });
-  const catalogViews = { counts, routing, healthOf };
+  const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer);
   const reads = new ReadScheduler({ ...deps, ...catalogViews, watches, authorizer, wake });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
   const ticker = new ConnectionTicker(
@@ -76,13 +71,7 @@ export function createClientSubsystem(
       wake();
     },
     markDirty: (connection) => flusher.add(connection),
-    closed: (connection) => {
-      watches.stopAll(connection);
-      reads.onConnectionClosed();
-      sessions.closed(connection);
-      connections.delete(connection);
-      flusher.delete(connection);
-    },
+    closed: (connection) => release(connection, { watches, reads, sessions, connections, flusher }),
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
@@ -123,6 +112,35 @@ export function createClientSubsystem(
         if (connection.laggingCount > 0) flusher.add(connection);
     },
   };
+}
+
+/** Creates what a member derives from the catalog and from the call reports of its clients. */
+function createCatalogViews(deps: ClientsDeps, authorizer: ReadAuthorizer) {
+  const { state, clock } = deps;
+  const counts = new InstanceCounts(state);
+  const routing = new RoutingIndex(state);
+  const calls = new CallStatsStore({ state, authorizer, clock });
+  const callCounts = new ClusterCallCounts({ ...deps, calls });
+  const healthOf = createHealthReader({ counts, callCounts, clock });
+  return { counts, routing, healthOf, calls, callCounts };
+}
+
+/** The components that keep state for each connection. */
+interface ConnectionHolders {
+  readonly watches: WatchHub;
+  readonly reads: ReadScheduler;
+  readonly sessions: SessionTracker;
+  readonly connections: Set<ClientConnection>;
+  readonly flusher: ConnectionFlusher;
+}
+
+/** Releases everything that the member keeps for a closed connection. */
+function release(connection: ClientConnection, holders: ConnectionHolders): void {
+  holders.watches.stopAll(connection);
+  holders.reads.onConnectionClosed();
+  holders.sessions.closed(connection);
+  holders.connections.delete(connection);
+  holders.flusher.delete(connection);
 }
 
 interface FlusherDeps {
