@@ -81,7 +81,7 @@ class Script {
     ['sync', ([name]) => this.#do(() => this.#cluster.get(name!).persist())],
     ['crash', ([name]) => this.#do(() => this.#cluster.crash(name!))],
     ['losetail', ([name, from]) => this.#do(() => this.#cluster.get(name!).loseTail(Number(from)))],
-    ['fitness', ([name, to]) => this.#act(name!, (m) => m.raft.setHealth(to as RaftHealth))],
+    ['health', ([name, to]) => this.#act(name!, (m) => m.raft.setHealth(to as RaftHealth))],
     ['resign', ([name]) => this.#act(name!, (m) => m.raft.resign())],
     ['restart', ([name]) => this.#do(() => this.#cluster.restart(name!))],
     ['checkpoint', ([name]) => this.#do(() => this.#cluster.get(name!).checkpoint())],
