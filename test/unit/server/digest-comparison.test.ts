@@ -45,7 +45,7 @@ class Fixture {
 
 describe('digest comparison with three voters', () => {
   it('a member whose digest differs from the other two detects a mismatch, in any order of reports', () => {
-    const expectedMismatch = { revision: 5, own: 'x', majority: 'y' };
+    const expectedMismatch = { revision: 5, local: 'x', majority: 'y' };
     expect(new Fixture().at(5, 'a=x b=y c=y').mismatch).toEqual(expectedMismatch);
     expect(new Fixture().at(5, 'c=y b=y a=x').mismatch).toEqual(expectedMismatch);
   });
@@ -107,7 +107,7 @@ describe('digest comparison with three voters', () => {
 
   it("a learner's digest does not count toward the majority, but a learner can detect its own mismatch", () => {
     const learner = () => new Fixture(D!);
-    expect(learner().at(5, 'd=x b=y c=y').mismatch).toMatchObject({ own: 'x', majority: 'y' });
+    expect(learner().at(5, 'd=x b=y c=y').mismatch).toMatchObject({ local: 'x', majority: 'y' });
     expect(learner().at(5, 'd=x b=y').mismatch).toBe(undefined);
     expect(new Fixture().at(5, 'a=x b=y d=y e=y').mismatch).toBe(undefined);
   });
@@ -125,7 +125,7 @@ it('with five voters, three matching digests form a majority, and two against tw
   expect(split.isSplit).toBe(false);
   split.awaited.delete(E!);
   expect(split.isSplit).toBe(true);
-  expect(split.at(5, 'e=y').mismatch).toMatchObject({ own: 'x', majority: 'y' });
+  expect(split.at(5, 'e=y').mismatch).toMatchObject({ local: 'x', majority: 'y' });
 });
 
 it('a single voter never reports digest divergence', () => {

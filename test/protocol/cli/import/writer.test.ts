@@ -75,7 +75,7 @@ test('a second import run completes an interrupted one, and a third run writes n
   expect(alreadyCreated).toBeGreaterThan(0);
   expect(nonzeroCounts(await write(nodes))).toEqual({
     created: 21 - alreadyCreated,
-    there: alreadyCreated,
+    unchanged: alreadyCreated,
   });
   expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
   const { revision } = await client.list('/');

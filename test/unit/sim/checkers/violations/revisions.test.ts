@@ -134,7 +134,7 @@ it('the history checker detects a read that does not match the state at its revi
   if (result?.type !== 'queryResult' || result.result.type !== 'node')
     throw new Error('not a read');
   const node = { ...result.result.node!, data: bytes('one') };
-  const corrupted = { ...result, answer: { type: 'node', node } } as const;
+  const corrupted = { ...result, result: { type: 'node', node } } as const;
   expect(violatedRules(withOperation(history, 4, { result: corrupted }))).toContain('I20 read');
   const late = { ...result, revision: 2 };
   expect(violatedRules(withOperation(history, 4, { result: late }))).toContain('I20 read');
