@@ -427,12 +427,12 @@ export class Leadership {
     // A transfer in progress counts as an attempt, so that a flapping disk does not start a new one
     // each time.
     this.#hasTriedTransfer = this.#deps.raft.isTransferring;
-    this.#updateFitness();
+    this.#updateHealth();
   }
 
   setQuarantined(isOn: boolean): void {
     this.#isQuarantined = isOn;
-    this.#updateFitness();
+    this.#updateHealth();
   }
 
   /** Transfers leadership to the responsive follower with the most complete log. */
@@ -442,7 +442,7 @@ export class Leadership {
     for (const id of candidates) if (raft.transferLeadership(id)) return;
   }
 
-  #updateFitness(): void {
+  #updateHealth(): void {
     const fitness = this.#isDiskStalled ? 'stalled' : 'healthy';
     this.#deps.raft.setHealth(this.#isQuarantined ? 'quarantined' : fitness);
   }

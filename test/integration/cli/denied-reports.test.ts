@@ -1,5 +1,5 @@
 /**
- * Tests that when a rollout gets no call reports, the operator is told that the callers lack the
+ * Tests that when a rollout gets no call reports, the operator is notified that the callers lack the
  * `report` permission.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';

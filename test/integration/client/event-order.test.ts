@@ -77,29 +77,33 @@ describe('a resumed watch that the new member rejects at first', () => {
     });
     await time.advance(10);
     expect(watchRevisions).toHaveLength(1);
-    return { ...fixture, told: watchRevisions, secondMember: cluster.member(B) };
+    return { ...fixture, watchRevisions, secondMember: cluster.member(B) };
   }
 
   test('a rejected watch is resent ahead of later calls once the member accepts requests', async () => {
-    const { cluster, time, tree, told, secondMember } = await setUpWatch({ isLazy: false });
+    const { cluster, time, tree, watchRevisions, secondMember } = await setUpWatch({
+      isLazy: false,
+    });
     secondMember.watchErrorCode = secondMember.sessionErrorCode = 'UNAVAILABLE';
     cluster.member(A).crash();
     await time.advance(5);
     secondMember.watchErrorCode = secondMember.sessionErrorCode = undefined;
     const writeResult = tree
       .set('/s/a', '2')
-      .then(({ revision }) => ({ revision, told: told.at(-1) }));
+      .then(({ revision }) => ({ revision, lastWatched: watchRevisions.at(-1) }));
     await time.advance(50);
     const { revision } = cluster;
-    expect(await writeResult).toEqual({ revision, told: revision });
+    expect(await writeResult).toEqual({ revision, lastWatched: revision });
   });
 
   test('a rejected watch is resent and catches up before a newer response is returned to the caller', async () => {
-    const { cluster, time, tree, told, secondMember } = await setUpWatch({ isLazy: true });
+    const { cluster, time, tree, watchRevisions, secondMember } = await setUpWatch({
+      isLazy: true,
+    });
     secondMember.hasNoLeader = true;
     cluster.member(A).crash();
     await time.advance(5);
-    const read = tree.get('/s/a').then((node) => ({ node, told: told.at(-1) }));
+    const read = tree.get('/s/a').then((node) => ({ node, lastWatched: watchRevisions.at(-1) }));
     await time.advance(5);
     const [watchId, readId] = secondMember.frames.flatMap(({ operations = [] }) =>
       operations.flatMap(({ id, watch, get }) => (watch || get?.path === '/s/a' ? id : [])),
@@ -113,7 +117,7 @@ describe('a resumed watch that the new member rejects at first', () => {
       { response: { id: readId, get } },
     ]);
     await time.advance(5);
-    expect(await read).toMatchObject({ node: { stat: { version: 1 } }, told: revision });
+    expect(await read).toMatchObject({ node: { stat: { version: 1 } }, lastWatched: revision });
   });
 
   test('a watch that a member keeps rejecting does not block calls that the member accepts', async () => {

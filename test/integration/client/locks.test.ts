@@ -371,7 +371,7 @@ describe('a lock holder', () => {
       create: async (...args: Parameters<Session['create']>) => {
         const created = await session.create(...args);
         if (created.stat.kind === 'container') return created;
-        throw new RollcallError('RESULT_DROPPED', 'as told', { outcome: 'unknown' });
+        throw new RollcallError('RESULT_DROPPED', 'injected error', { outcome: 'unknown' });
       },
       list: session.list.bind(session),
       delete: session.delete.bind(session),

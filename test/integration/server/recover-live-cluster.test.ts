@@ -32,7 +32,10 @@ beforeEach(async () => {
   const ids = [MEMBER, asMemberId('r2'), asMemberId('r3')];
   const voters = ids.map((id, i) => ({ id, name: `r${i + 1}`, peerAddress: addresses[i]! }));
   const initialMembers = { voters, learners: [] };
-  await storeMember(await openStorage(join(dir, 'r1')), { trim: false, founders: initialMembers });
+  await storeMember(await openStorage(join(dir, 'r1')), {
+    trim: false,
+    initialConfiguration: initialMembers,
+  });
 });
 
 const recover = (overrides: object = {}) =>
@@ -78,7 +81,10 @@ test('recovery checks the voters listed in a damaged data directory even when it
   }));
   const initialMembers = { voters: newerVoters, learners: [] };
   const damagedDir = join(dir, 'damaged');
-  await storeMember(await openStorage(damagedDir), { trim: true, founders: initialMembers });
+  await storeMember(await openStorage(damagedDir), {
+    trim: true,
+    initialConfiguration: initialMembers,
+  });
   for (const name of readdirSync(damagedDir).filter((entry) => /^(current-)?state/.test(entry)))
     rmSync(join(damagedDir, name), { recursive: true });
   await startLiveMember(4, 'r4');

@@ -59,9 +59,9 @@ describe('cluster bootstrap', () => {
     const ids = new Set(bootstrapResults.map(({ clusterEpoch }) => clusterEpoch.clusterId));
     expect(ids.size).toBe(1);
     expect([...ids][0]).toMatch(/^[0-9a-f]{32}$/);
-    for (const { initialMembers: founders } of bootstrapResults) {
-      expect(founders).toHaveLength(3);
-      expect(founders).toContainEqual({
+    for (const { initialMembers: agreedMembers } of bootstrapResults) {
+      expect(agreedMembers).toHaveLength(3);
+      expect(agreedMembers).toContainEqual({
         id: memberId('b'),
         name: 'b',
         peerAddress: initialMembers[1]!.peerAddress,

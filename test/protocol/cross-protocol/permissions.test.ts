@@ -46,7 +46,7 @@ afterAll(() => cluster.close());
 async function connectWithGrant(grant: Grant, { admin: { access } }: Client): Promise<Client> {
   // The unauthorized client is disconnected repeatedly. Use a fixed retry delay so that its backoff
   // does not grow.
-  if (grant === 'stranger')
+  if (grant === 'outsider')
     return cluster.connect({ retry: { initialMs: 5, maxMs: 5 }, timeoutMs: WAIT_TIMEOUT_MS });
   const name = roleNameFor(grant);
   if (!BUILT_IN_ROLES.includes(grant)) await access.setRole(name, [grant]);
@@ -123,7 +123,7 @@ async function attemptViaZooKeeper(operation: string, grant: Grant): Promise<str
   const name = roleNameFor(grant);
   const zkClient = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   try {
-    if (grant !== 'stranger') await zkClient.do(...auth('digest', `${name}:secret`));
+    if (grant !== 'outsider') await zkClient.do(...auth('digest', `${name}:secret`));
     const code = await ZOOKEEPER_OPERATIONS[operation]!(zkClient, name);
     if (code !== 0 && code !== NO_AUTH) throw new Error(`${operation}, with ${grant}: ${code}`);
     return code === 0 ? 'x' : '';

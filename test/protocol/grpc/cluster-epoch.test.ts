@@ -105,9 +105,12 @@ describe('every response names the cluster epoch', () => {
 
   it('only the first message of each stream carries the cluster epoch', async () => {
     const watch = openServerStream(Tree.Watch, { path: '/a', snapshot: true });
-    const subscription = openServerStream(Catalog.Subscribe, { service: 'told' });
+    const subscription = openServerStream(Catalog.Subscribe, { service: 'announced' });
     const first = [await watch.next(), await subscription.next()];
-    const registration = openServerStream(Catalog.RegisterStream, { service: 'told', port: 80 });
+    const registration = openServerStream(Catalog.RegisterStream, {
+      service: 'announced',
+      port: 80,
+    });
     first.push((await registration.next()) as never);
     expect(first.map(({ clusterEpoch }) => clusterEpoch)).toEqual([ownEpoch, ownEpoch, ownEpoch]);
     await harness.call(Tree.Set, { path: '/a' });
@@ -146,7 +149,7 @@ describe('a request addressed to another cluster epoch', () => {
       const watch = openServerStream(Tree.Watch, { path: '/a', afterRevision }, OTHER_EPOCH);
       const subscription = openServerStream(
         Catalog.Subscribe,
-        { service: 'told', afterRevision },
+        { service: 'announced', afterRevision },
         OTHER_EPOCH,
       );
       const resyncSnapshot = { resync: true, epochChanged: true };

@@ -16,7 +16,7 @@ const ROLES = {
   reader: ['read web'],
   server: ['register web'],
   operator: ['operate web'],
-  keeper: ['read /config', 'write /config'],
+  editor: ['read /config', 'write /config'],
 } as const;
 type RoleName = keyof typeof ROLES;
 
@@ -58,12 +58,12 @@ test.each<[string, string, readonly RoleName[], string?]>([
   ['PUT', OVERRIDE_PATH, ['admin', 'operator'], drainBody],
   ['DELETE', `${OVERRIDE_PATH}?reason=done`, ['admin', 'operator']],
   ['PUT', '/services/web/settings', ['admin', 'operator'], '{}'],
-  ['GET', '/nodes/config/limits', ['admin', 'keeper']],
-  ['GET', '/nodes/config/limits?history=true', ['admin', 'keeper']],
-  ['PUT', '/nodes/config/limits', ['admin', 'keeper'], '6'],
+  ['GET', '/nodes/config/limits', ['admin', 'editor']],
+  ['GET', '/nodes/config/limits?history=true', ['admin', 'editor']],
+  ['PUT', '/nodes/config/limits', ['admin', 'editor'], '6'],
   ['GET', '/callers', ['admin']],
   ['GET', '/events', ['admin']],
-  ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'keeper']],
+  ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'editor']],
 ])(
   '%s %s returns 200 for the permitted roles, 403 for other roles and 401 without a token',
   async (method, path, allowed, body) => {

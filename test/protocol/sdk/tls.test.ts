@@ -76,7 +76,7 @@ async function failureMessage(call: Promise<unknown>): Promise<string> {
 
 test('the SDK rejects a member certificate from an untrusted CA, with an explanatory error', async () => {
   const endpoint = await startTlsProxy();
-  const untrustedCa = createAuthority('a stranger').certificate;
+  const untrustedCa = createAuthority('untrusted CA').certificate;
   const call = createClient(endpoint, { ca: untrustedCa }).get('/');
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
   expect(await failureMessage(call)).toMatchInlineSnapshot(
@@ -136,7 +136,7 @@ test('a TLS connection to a plaintext member reports that the member does not us
 
 test('the SDK rereads the CA file for each new connection, and keeps the previous CA if it is invalid', async () => {
   using certDir = new CertificateDir();
-  const ca = certDir.write('ca.crt', createAuthority('a stranger').certificate);
+  const ca = certDir.write('ca.crt', createAuthority('untrusted CA').certificate);
   const endpoint = await startTlsProxy();
   const reloading = createClient(endpoint, { ca });
   expect(await failureMessage(reloading.status({ endpoint }))).toMatchInlineSnapshot(

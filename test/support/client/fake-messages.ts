@@ -22,5 +22,13 @@ export const EMPTY_STAT: wire.Stat = {
 
 export function errorDetail(code: string, retryAfterMs = 0): wire.ErrorDetail {
   const retryable = code === 'OVERLOADED';
-  return { code, retryable, outcome: 0, message: 'as told', retryAfterMs, position: 0, reason: '' };
+  return {
+    code,
+    retryable,
+    outcome: 0,
+    message: 'injected error',
+    retryAfterMs,
+    position: 0,
+    reason: '',
+  };
 }

@@ -53,18 +53,18 @@ interface StoreOptions {
   /** Whether to trim the log, so that it starts after the checkpoint. */
   readonly trim: boolean;
   /** The initial members. They must include r1, the member being stored. */
-  readonly founders?: Configuration;
+  readonly initialConfiguration?: Configuration;
 }
 
 /** Writes a member's identity, log and checkpoint to `storage`, and then closes it. */
 export async function storeMember(
   storage: MemberStorage,
-  { trim, founders = INITIAL_CONFIGURATION }: StoreOptions,
+  { trim, initialConfiguration = INITIAL_CONFIGURATION }: StoreOptions,
 ): Promise<StoredHistory> {
   await storage.writeIdentity({
     memberId: MEMBER,
     clusterEpoch: initialEpoch(CLUSTER),
-    initialConfiguration: founders,
+    initialConfiguration,
     boot: 1,
   });
   const { log, checkpoints } = await storage.openLog();
@@ -83,7 +83,7 @@ export async function storeMember(
       hardState,
     });
     if (index !== CHECKPOINT_INDEX) continue;
-    const snapshot = { index: asIndex(index), term, configuration: founders };
+    const snapshot = { index: asIndex(index), term, configuration: initialConfiguration };
     await saveCheckpoint(checkpoints, driver.tree, snapshot);
     if (trim) await log.trim(snapshot);
   }

@@ -49,7 +49,7 @@ function failWith(
   outcome: 'not-applied' | 'unknown',
 ) {
   return (): never => {
-    throw new RollcallError(code, 'as told', { outcome });
+    throw new RollcallError(code, 'injected error', { outcome });
   };
 }
 

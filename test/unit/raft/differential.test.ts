@@ -42,7 +42,7 @@ describe('voteResult', () => {
         const votes = new Map(
           ballots.flatMap((vote, i) => (vote === undefined ? [] : [[voters[i]!, vote] as const])),
         );
-        votes.set(toMemberId('stranger'), true);
+        votes.set(toMemberId('outsider'), true);
         const isMajority = (count: number) => count * 2 > ballots.length;
         const granted = ballots.filter((vote) => vote === true).length;
         const possible = ballots.filter((vote) => vote !== false).length;

@@ -76,7 +76,7 @@ describe('forwarded requests of one member', () => {
     expect(fixture.accept(makeForward(6, 1))).toMatchObject({ next: 5, accepting: true });
   });
 
-  it('requests after a gap are not accepted, and the sender is told which number is next', () => {
+  it('requests after a gap are not accepted, and the sender is notified which number is next', () => {
     const fixture = AcceptorFixture.open();
     fixture.accept(makeForward(1, 2));
     const reply = fixture.accept(makeForward(4, 2));

@@ -101,7 +101,7 @@ test('the error for an address in use suggests removing its owner only if that m
   );
 });
 
-test('a joining member is not told that it was removed until the removal is committed', () => {
+test('a joining member is not notified that it was removed until the removal is committed', () => {
   const setup = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id] };
   const uncommitted = { ...makeCluster(setup), isCommitted: false };
   expect(planJoin(uncommitted, member('r9'))).toMatchObject({ type: 'refused', code: 'BEHIND' });
@@ -127,7 +127,7 @@ test('adding a member that already exists is rejected with a hint on how to repl
   });
 });
 
-test('a joining member that needs a snapshot is told that it is fetching the state, not an entry count', () => {
+test('a joining member that needs a snapshot is notified that it is fetching the state, not an entry count', () => {
   const withLearner = {
     voters: members('r1', 'r2', 'r3'),
     learners: members('r4'),

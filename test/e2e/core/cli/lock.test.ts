@@ -104,10 +104,10 @@ describe('a command run under `rollcall lock`', () => {
   });
 
   it('`lock` terminates its command and exits with 123 when the lock node is deleted', async () => {
-    const holder = await startLockHolder('taken', 'echo told; exit 0');
+    const holder = await startLockHolder('taken', 'echo notified; exit 0');
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
-    expect([code, out]).toEqual([123, expect.stringContaining('told')]);
+    expect([code, out]).toEqual([123, expect.stringContaining('notified')]);
     expect(normalizeOutput(err).split('\n').at(-2)).toMatchInlineSnapshot(
       `"error: the lock /locks/taken may have been lost: sh was terminated"`,
     );
@@ -129,12 +129,12 @@ describe('a command run under `rollcall lock`', () => {
   });
 
   it('when the cluster hangs, `lock` sends SIGTERM and then SIGKILL to its command before the session can expire', async () => {
-    const holder = await startLockHolder('deaf', 'echo told');
+    const holder = await startLockHolder('deaf', 'echo notified');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     rig.cluster.signal('r1', 'SIGSTOP');
     const startMs = performance.now();
     try {
-      await waitForLine(holder, 'told');
+      await waitForLine(holder, 'notified');
       expect(isAlive(pid)).toBe(true);
       while (isAlive(pid)) await sleep(20);
       expect(performance.now() - startMs).toBeLessThan(SESSION_TIMEOUT_MS);

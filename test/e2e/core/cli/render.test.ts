@@ -54,28 +54,28 @@ it('`render` rewrites only the files that changed, and runs the reload command a
   chmodSync(pathOf('one'), 0o664);
   await register('one', 'a');
   await register('two', 'b');
-  const reloadCommand = `cat ${pathOf('one')} ${pathOf('two')} >> ${pathOf('told')}; echo >> ${pathOf('told')}`;
+  const reloadCommand = `cat ${pathOf('one')} ${pathOf('two')} >> ${pathOf('notified')}; echo >> ${pathOf('notified')}`;
   processes.start('render', writeTemplate('one'), writeTemplate('two'), '--exec', reloadCommand);
-  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('a b \n');
+  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('a b \n');
   const inodeBefore = statSync(pathOf('two')).ino;
   await register('one', 'c');
-  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('a b \na c b \n');
+  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('a b \na c b \n');
   expect(statSync(pathOf('two')).ino).toBe(inodeBefore);
   expect(statSync(pathOf('one')).mode & 0o777).toBe(0o664);
-  expect(readdirSync(dir).sort()).toEqual(['one', 'one.in', 'told', 'two', 'two.in']);
+  expect(readdirSync(dir).sort()).toEqual(['one', 'one.in', 'notified', 'two', 'two.in']);
 });
 
 it('`render` does not run the reload command for a change that affects no file', async () => {
   const server = await register('calm', 'a');
-  const reloadCommand = `echo told >> ${pathOf('told')}`;
+  const reloadCommand = `echo notified >> ${pathOf('notified')}`;
   processes.start('render', writeTemplate('calm'), '--exec', reloadCommand);
-  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('told\n');
+  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('notified\n');
   await server.set({ tags: { version: '2' } });
   // Wait longer than the debounce interval.
   await sleep(500);
   await register('calm', 'b');
   await expect.poll(() => read('calm'), POLL_OPTIONS).toBe('a b ');
-  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('told\ntold\n');
+  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('notified\ntold\n');
 });
 
 it('`render` retries a failed reload command until it succeeds, with the latest output', async () => {
@@ -83,7 +83,7 @@ it('`render` retries a failed reload command until it succeeds, with the latest 
   const reloadCommand = `test -e ${pathOf('ready')} && cp ${pathOf('fails')} ${pathOf('taken')}`;
   const renderProcess = processes.start('render', writeTemplate('fails'), '--exec', reloadCommand);
   await renderProcess.until(
-    ({ err }) => (err.match(/exited with 1/g)?.length ?? 0) >= 2 || undefined,
+    ({ err }) => (err.match(/exited with code 1/g)?.length ?? 0) >= 2 || undefined,
   );
   await register('fails', 'b');
   await expect.poll(() => read('fails'), POLL_OPTIONS).toBe('a b ');

@@ -218,11 +218,11 @@ test('random and misdirected messages on the peer port change neither the leader
       await call(
         grpcClient,
         '/rollcall.v1.Tree/Create',
-        encodeField(1, Buffer.from('/by-the-wrong-door')),
+        encodeField(1, Buffer.from('/via-the-peer-port')),
       );
     }
   });
-  expect(await client.get('/by-the-wrong-door')).toBeUndefined();
+  expect(await client.get('/via-the-peer-port')).toBeUndefined();
   expect(await cluster.untilLeader()).toBe(leader);
   expect((await client.status()).term).toBe(term);
 });

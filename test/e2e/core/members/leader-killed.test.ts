@@ -158,7 +158,7 @@ async function hangLeaderAndRead(leader: string, text: string): Promise<string> 
 }
 
 test('on SIGTERM the leader transfers leadership and exits with 0, and no write fails', async () => {
-  const load = await startLoad('/load-told');
+  const load = await startLoad('/load-notified');
   const gaps: number[] = [];
   for (let i = 0; i < scaled(1, 5); i++) {
     const leader = await cluster.untilLeader();

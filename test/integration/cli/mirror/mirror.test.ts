@@ -174,7 +174,7 @@ function createFakeSource(
   follow: (attempt: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
 ): MirrorSource {
   let attempts = 0;
-  return { name: 'told://', graceMs: 0, watch: (signal) => follow(attempts++, signal) };
+  return { name: 'scripted://', graceMs: 0, watch: (signal) => follow(attempts++, signal) };
 }
 
 const toListReader = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
@@ -197,7 +197,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
       if (attempt === 0) {
         await waitForIds(target, 'old-one');
         yield toListReader([{ ...two, ...invalidFields } as InstanceSpec]);
-        await until(() => output.includes('cannot watch told://: '), 'the error to be logged');
+        await until(() => output.includes('cannot watch scripted://: '), 'the error to be logged');
       }
       await waitForAbort(signal);
     });
@@ -205,7 +205,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
     // Assert here, because the mirror would treat a failed assertion inside the fake source as a
     // source error.
     await until(
-      () => output.includes('old: 2 instances mirrored from told://'),
+      () => output.includes('old: 2 instances mirrored from scripted://'),
       'both instances to be registered',
     );
     expect(await target.admin.departures('web')).toEqual([]);
@@ -222,7 +222,7 @@ test('the mirror logs one failure and backs off when the source repeatedly lists
     await waitForAbort(signal);
   });
   startMirror(target, source);
-  await until(() => output.includes('told:// is reachable again'), 'the recovery to be logged');
+  await until(() => output.includes('scripted:// is reachable again'), 'the recovery to be logged');
   expect(output.split('no watch')).toHaveLength(2);
   expect(output.split('is reachable again')).toHaveLength(2);
   expect(attemptTimesMs).toHaveLength(3);

@@ -258,7 +258,7 @@ describe('a metrics registry', () => {
   test('instrument() throws and leaves the registry unchanged if a metric name is already taken', async () => {
     const registry = new Registry();
     const name = 'rollcall_client_panic';
-    new Counter({ name, help: 'Somebody else.', registers: [registry] });
+    new Counter({ name, help: 'Registered by another library.', registers: [registry] });
     const discovery = await createView(['a']);
     expect(() => instrument(discovery, { registry })).toThrow(errorWith('INVALID_ARGUMENT', name));
     expect(registry.getMetricsAsArray()).toHaveLength(1);

@@ -171,7 +171,7 @@ const OPERATOR_OPERATIONS: Record<string, Operation> = {
 const ACCESS_RULE_OPERATIONS: Record<string, Operation> = {
   'see the rules': ({ client }) => client.admin.access.rules(),
   'change a role': ({ client }) => client.admin.access.setRole('spare', ['read spare']),
-  'give somebody a role': ({ client }) => client.admin.access.setRoles('cert:spare', ['caller']),
+  'assign a role': ({ client }) => client.admin.access.setRoles('cert:spare', ['caller']),
   'make a token': ({ client }) => client.admin.access.createToken('spare', { roles: ['caller'] }),
   'remove a rule': async ({ client, admin, name }) => {
     await admin.admin.access.setRoles(`cert:${name}`, ['caller']);

@@ -8,7 +8,7 @@ export const GRANTS = [
   'operator',
   'service',
   'caller',
-  'stranger',
+  'outsider',
   'register web',
   'read web',
   'operate web',
@@ -23,7 +23,7 @@ export type Grant = (typeof GRANTS)[number];
  * word is the summary of what the client sees.
  */
 export const EXPECTED_PERMISSIONS = `
-|                                | admin | operator | service | caller | stranger | register web | read web | operate web | read /config | write /config | admin /config |
+|                                | admin | operator | service | caller | outsider | register web | read web | operate web | read /config | write /config | admin /config |
 | reach a member                 | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |
 | see status                     | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |
 | see members                    | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |
@@ -77,7 +77,7 @@ export const EXPECTED_PERMISSIONS = `
 | upgrade                        | x     | x        |         |        |          |              |          |             |              |               |               |
 | see the rules                  | x     |          |         |        |          |              |          |             |              |               |               |
 | change a role                  | x     |          |         |        |          |              |          |             |              |               |               |
-| give somebody a role           | x     |          |         |        |          |              |          |             |              |               |               |
+| assign a role                  | x     |          |         |        |          |              |          |             |              |               |               |
 | make a token                   | x     |          |         |        |          |              |          |             |              |               |               |
 | remove a rule                  | x     |          |         |        |          |              |          |             |              |               |               |
 | change the mode                | x     |          |         |        |          |              |          |             |              |               |               |

@@ -49,7 +49,7 @@ it('lock -n fails with NO_QUORUM once no member has had a quorum for the duratio
   const rejectOnAbort = ({ signal: rejectOnAbort }: CallOptions) =>
     new Promise<never>((_, reject) =>
       rejectOnAbort?.addEventListener('abort', () =>
-        reject(new RollcallError('ABORTED', 'told to')),
+        reject(new RollcallError('ABORTED', 'aborted by the test')),
       ),
     );
   Object.assign(cluster, { lock: () => ({ acquire: rejectOnAbort }) });

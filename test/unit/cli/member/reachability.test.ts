@@ -78,7 +78,7 @@ test.each([
   [{ ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.9:8656' }, 'listens on 10.0.0.2 alone'],
   [{ listen: '0.0.0.0', join: '10.0.0.1:8656' }, 'add --advertise with one that is'],
   [{ advertise: '0.0.0.0', join: '10.0.0.1:8656' }, '--advertise must be an address at which'],
-  [{ advertise: '127.0.0.1', join: '10.0.0.1:8656' }, 'the others are told 127.0.0.1:8656'],
+  [{ advertise: '127.0.0.1', join: '10.0.0.1:8656' }, 'peers are given 127.0.0.1:8656'],
 ])('reports that peers cannot reach a member with the settings %j: %s', (values, _summary) => {
   expect(getReachabilityError(values)).toMatchSnapshot();
 });

@@ -9,13 +9,13 @@ import { RollcallError } from '../../../../src/model/errors.js';
 import { LISTENERS } from '../../../../src/protocols/definitions.js';
 import { mentioning } from '../../../support/errors.js';
 
-const doors = Object.fromEntries(
+const protocols = Object.fromEntries(
   LISTENERS.map((definition, i) => [
     definition.name,
     { ...definition, listen: `h:${i + 1}`, address: 'elsewhere:1' },
   ]),
 );
-const MEMBER_OPTIONS = { protocols: doors, dataDir: '/data' };
+const MEMBER_OPTIONS = { protocols, dataDir: '/data' };
 
 test.each([
   ['REMOVED', 4],

@@ -40,7 +40,7 @@ it('removes group and other permissions from a directory and its contents, idemp
 
 it('restricting permissions does not follow symlinks', async () => {
   const linkTarget = join(tempDir, 'elsewhere');
-  writeFileSync(linkTarget, 'of somebody else');
+  writeFileSync(linkTarget, 'another file');
   chmodSync(linkTarget, 0o644);
   symlinkSync(linkTarget, dataPath('link'));
   await restrictToOwner(dataPath(''));
