@@ -3,6 +3,7 @@
  * dependencies.
  */
 import { join } from 'node:path';
+import { systemRandom } from '../lib/system-random.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
 import { normalizeNamespace } from '../model/namespace.js';
@@ -10,10 +11,10 @@ import { messageWithoutCode } from '../rpc/failure.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
 import { Endpoints } from './core/endpoints.js';
+import { systemEntropy } from './core/entropy.js';
 import { createGrpcChannelFactory } from './core/grpc-channel.js';
 import { createWarningEmitter } from './core/log.js';
 import { processDialCounter } from './core/member-connections.js';
-import { systemEntropy, systemRandom } from './core/random.js';
 import { createSecurityProvider } from './core/security.js';
 import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
 import { invalidArgumentError, normalizeEndpoint } from './core/validate.js';

@@ -6,7 +6,7 @@
  */
 import { LoadTracker } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
-import { systemRandom } from '../../dist/client/core/random.js';
+import { systemRandom } from '../../dist/lib/system-random.js';
 
 const SIZES = [3, 5, 10, 50];
 const KEYS = Array.from({ length: 20_000 }, (_, i) => `customer/${i}/orders`);

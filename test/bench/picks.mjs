@@ -9,9 +9,9 @@
 import { UNSET_SETTINGS } from '../../dist/catalog/service-view.js';
 import { LoadTracker } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
-import { systemRandom } from '../../dist/client/core/random.js';
 import { LoadBalancer } from '../../dist/client/discovery/balancing.js';
 import { resolveBalancingConfig } from '../../dist/client/discovery/balancing-config.js';
+import { systemRandom } from '../../dist/lib/system-random.js';
 import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];

@@ -16,6 +16,7 @@ import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { fromErrorDetail } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { CallOptions, ClientLogger } from '../types.js';
+import type { Entropy } from './entropy.js';
 import {
   abortedError,
   classifyErrorResponse,
@@ -36,7 +37,6 @@ import {
   withOutcome,
 } from './operation.js';
 import { Outbox } from './outbox.js';
-import type { Entropy } from './random.js';
 import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
 import { SessionStream, type SessionStreamDeps, SILENCE_CHECK_MS } from './session-stream.js';
 import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './time.js';

@@ -6,9 +6,9 @@ import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
 import { CLOCK_RATE_ERROR } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
+import type { Entropy } from './entropy.js';
 import { ObservableValue } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';
-import type { Entropy } from './random.js';
 
 export interface SessionTiming {
   readonly timeoutMs: number;

@@ -9,6 +9,7 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
+import type { Entropy } from '../core/entropy.js';
 import { AuthErrorTracker } from '../core/log.js';
 import {
   abortedError,
@@ -16,7 +17,6 @@ import {
   ignoreErrorCodes,
   sessionEndedError,
 } from '../core/operation.js';
-import type { Entropy } from '../core/random.js';
 import { checkFunction, checkOptions, validateTimeout } from '../core/validate.js';
 import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
 import type { RecipeDeps } from './shared-session.js';

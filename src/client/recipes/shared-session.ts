@@ -5,7 +5,7 @@
 
 import type { Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
-import type { Entropy } from '../core/random.js';
+import type { Entropy } from '../core/entropy.js';
 import type { TreeWatch } from '../core/watch.js';
 import type { ClientLogger, Session, Tree } from '../types.js';
 

@@ -4,9 +4,9 @@
  * non-transient rejection is final.
  */
 
-import { systemRandom } from '../../client/core/random.js';
 import type { CallOptions, ClientLogger, InstanceState, Registration } from '../../client/index.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
+import { systemRandom } from '../../lib/system-random.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';

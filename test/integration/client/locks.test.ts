@@ -3,7 +3,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { systemEntropy } from '../../../src/client/core/random.js';
+import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { type Client, connect, type HeldLock, type Session } from '../../../src/client/index.js';
 import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
 import { RollcallError } from '../../../src/model/errors.js';

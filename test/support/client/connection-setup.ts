@@ -2,10 +2,10 @@
 import { getEventListeners } from 'node:events';
 import { Connection, type ConnectionOptions } from '../../../src/client/core/connection.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
+import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { DialCounter, MemberConnections } from '../../../src/client/core/member-connections.js';
 import { NO_ROOT, type PathPrefix } from '../../../src/client/core/operation.js';
-import { systemEntropy } from '../../../src/client/core/random.js';
 import { TreeCalls } from '../../../src/client/core/tree-calls.js';
 import type { ClientLogger } from '../../../src/client/index.js';
 import type { Random } from '../../../src/lib/environment.js';

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { systemEntropy } from '../../../src/client/core/random.js';
+import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Client, SessionOptions } from '../../../src/client/index.js';
 import { type RecipeDeps, SharedSession } from '../../../src/client/recipes/shared-session.js';

@@ -89,6 +89,7 @@ const ADAPTER_RULES = {
 const FOUR_LETTER = 'protocols/zookeeper/four-letter';
 const WEB_PACKAGES = ['hono', '@hono/node-server', 'node:'];
 const CLIENT_IMPORTS = [
+  'lib/system-random.ts',
   'model',
   'codec',
   'catalog',
@@ -104,6 +105,7 @@ const CLI_IMPORTS = [...CLIENT_IMPORTS, 'client', 'format'];
 export const LAYERS: readonly Layer[] = [
   { folder: 'lib', imports: [], isPure: true },
   { folder: 'lib/time', imports: [] },
+  { folder: 'lib/system-random.ts', imports: [] },
   { folder: 'lib/fs', imports: [], packages: ['node:'] },
   { folder: 'model', imports: [], isPure: true },
   { folder: 'admission', imports: ['model'], isPure: true },
@@ -282,7 +284,7 @@ export const LAYERS: readonly Layer[] = [
       'lifecycle',
       'rpc/health-service.ts',
       'client/core/log.ts',
-      'client/core/random.ts',
+      'lib/system-random.ts',
     ],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js', '@hono/node-server', 'node:'],

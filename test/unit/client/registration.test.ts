@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/client/core/connection.js';
+import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
-import { systemEntropy } from '../../../src/client/core/random.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registrations.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';

@@ -6,8 +6,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
+import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { DialCounter } from '../../../src/client/core/member-connections.js';
-import { systemEntropy } from '../../../src/client/core/random.js';
 import { resolveClientConfig } from '../../../src/client/options.js';
 import { A, captureError } from '../../support/client/connection-setup.js';
 import { FakeCluster, type FakeMember } from '../../support/client/fake-cluster.js';
