@@ -252,13 +252,13 @@ describe('a dry run', () => {
     expect(takeoverRun.code).toBe(0);
     expect(normalizeOutput(takeoverRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
-        at       http://127.0.0.1:1
-        because  the whole cluster runs on this machine
-        state    UP
-        weight   100
-        stays    while the registering process runs: session <duration>, grace <duration>
-        its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
-        so       it would replace 127.0.0.1:<port>"
+        url       http://127.0.0.1:1
+        address   the whole cluster runs on this machine
+        state     UP
+        weight    100
+        lifetime  while the registering process runs: session <duration>, grace <duration>
+        ID        held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
+        result    it would replace 127.0.0.1:<port>"
     `);
     expect((await client.instances('dry')).instances).toMatchObject([{ id: 'a', port }]);
   });

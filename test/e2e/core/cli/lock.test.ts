@@ -67,7 +67,7 @@ describe('a command run under `rollcall lock`', () => {
       '',
     ]);
     expect(normalizeOutput(timedOutRun.err).split('\n').at(-1)).toMatchInlineSnapshot(
-      `"error: /locks/busy was not acquired in 1s: another process holds it"`,
+      `"error: /locks/busy was not acquired within 1s: another process holds it"`,
     );
     holder.kill('SIGTERM');
     expect((await holder.ended).code).toBe(143);

@@ -102,7 +102,7 @@ it('`render` treats an unknown service as empty and prints a warning with a sugg
   );
   expect({ code, out }).toEqual({ code: 0, out: '' });
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-    "rollcall: nobody is registered as shpo: files are written without it
+    "rollcall: shpo has no registered instances: files are written without it
     service 'shpo' not found; did you mean shop?"
   `);
 });
@@ -120,7 +120,7 @@ it('`render --once` prints the output to stdout, and exits with 1 when the reloa
       .filter((line) => line.includes('exit 7')),
   ).toMatchInlineSnapshot(`
     [
-      "error: exit 7 ended with 7",
+      "error: exit 7 exited with code 7",
     ]
   `);
   expect(read('shown')).toBe('a ');

@@ -177,7 +177,7 @@ describe('tree commands: node kinds', () => {
     // the session.
     expect(normalizeOutput(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
       "rollcall: created /held; it exists until this command exits
-      error: /held is gone: <cause>"
+      error: the ephemeral node /held was lost: <cause>"
     `);
   });
 
@@ -217,14 +217,14 @@ describe('tree commands: value history', () => {
     expect((await client.get(path))?.data.toString()).toBe('{\n"rps": 1\n}');
     expect(
       normalizeOutput((await outputLines('restore', path, revision)).join('\n')),
-    ).toMatchInlineSnapshot(`"/settings/limits has that value, since revision <revision>"`);
+    ).toMatchInlineSnapshot(`"/settings/limits already has that value, since revision <revision>"`);
     expect((await readHistory())[1]).toMatchObject({ end: { reason: 'not used', deleted: true } });
     expect(
       normalizeOutput((await outputLines('history', path, '--purge', revision))[0]),
-    ).toMatchInlineSnapshot(`"/settings/limits: 1 earlier value erased, revision <revision>"`);
+    ).toMatchInlineSnapshot(`"/settings/limits: 1 previous value erased, revision <revision>"`);
     expect(
       normalizeOutput((await outputLines('history', path, '--purge'))[0]),
-    ).toMatchInlineSnapshot(`"/settings/limits: 1 earlier value erased, revision <revision>"`);
+    ).toMatchInlineSnapshot(`"/settings/limits: 1 previous value erased, revision <revision>"`);
     expect(await readHistory()).toHaveLength(1);
     expect((await runTree('history', path, '--purge')).code).toBe(1);
     expect(
@@ -263,7 +263,7 @@ describe('tree rm', () => {
       `"too large to remove atomically: removing it in batches"`,
     );
     expect(normalizeOutput(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
-      `"/large removed, 11012 nodes in <n> changes, revision <n>"`,
+      `"/large removed, 11012 nodes in <n> writes, revision <n>"`,
     );
     expect(await client.get('/large')).toBeUndefined();
   });
