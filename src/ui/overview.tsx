@@ -105,7 +105,7 @@ function Issues({ view }: { readonly view: OverviewView }) {
       ))}
       {view.totalIssues > view.issues.length && (
         <p>
-          <a href={buildHref('services', [], { issues: 'true' })}>
+          <a href={buildHref('services', [], { problems: 'true' })}>
             Show all {formatInteger(view.totalIssues)}
           </a>
         </p>
@@ -153,7 +153,7 @@ function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) 
               {key === 'up' ? (
                 formatInteger(count)
               ) : (
-                <a href={buildHref('services', [], { issues: 'true' })}>{formatInteger(count)}</a>
+                <a href={buildHref('services', [], { problems: 'true' })}>{formatInteger(count)}</a>
               )}
             </dd>
           </div>
