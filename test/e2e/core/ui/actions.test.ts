@@ -87,11 +87,11 @@ test('draining the last instance of a service requires typing the service name',
   expect((await client.instances('lone')).instances[0]?.state).toBe('UP');
 });
 
-test('the dialog for ending a session lists the instances that would be deregistered', async () => {
+test('the dialog for revoking a session lists the instances that would be deregistered', async () => {
   const { client, open } = uiFixture();
   await client.register('ended', { port: 80 }, { id: 'with-it' });
   const { page } = await open('cluster');
-  await page.getByRole('button', { name: /^End/ }).first().click();
+  await page.getByRole('button', { name: /^Revoke/ }).first().click();
   await page.getByRole('dialog').getByText('ended/with-it').waitFor();
   await page.keyboard.press('Escape');
 });
