@@ -104,7 +104,7 @@ function MemberCard({ member }: { readonly member: MemberRow }) {
         <Icon name={isHealthy ? 'healthy' : 'broken'} />
         {name} <span>{role}</span>
       </h2>
-      {issue !== '' && <p class="trouble">{issue}</p>}
+      {issue !== '' && <p>{issue}</p>}
       <p class="faint">
         <span class="code">{address}</span>
         <br />

@@ -65,7 +65,7 @@ export function Editor({ view, draft }: { readonly view: TreeView; readonly draf
       onSaved: () => setDraft(path, undefined),
     });
   return (
-    <section class="card editor">
+    <section class="card">
       {hasConflict && <ConflictNotice view={view} draft={draft} />}
       <label>
         <span class="visually-hidden">New value of {path}</span>

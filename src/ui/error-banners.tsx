@@ -155,7 +155,7 @@ function OpenAccessBanner() {
         {!may.write &&
           ' The web UI is read-only from this machine. Open it on the member’s own machine to make changes.'}
       </p>
-      <details class="closing">
+      <details class="access-help">
         <summary>How to restrict access or grant read-only access</summary>
         <p>First create an admin token, and store it in ROLLCALL_TOKEN:</p>
         <Command text="rollcall access token create ann --role admin" />

@@ -296,7 +296,7 @@ function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly vi
       </dl>
       {frame.may.operate && (
         <p class="buttons">
-          <label class="switch">
+          <label>
             <input type="checkbox" checked={selectedIds.value.has(id)} onChange={toggle} />
             Select for bulk drain
           </label>

@@ -39,7 +39,7 @@ export function ServicesPage() {
       </div>
       <div class="filters">
         <Filter label="Filter by name" />
-        <label class="switch">
+        <label>
           <input
             type="checkbox"
             checked={problems === 'true'}

@@ -31,7 +31,7 @@ function dismiss(toast: Toast): void {
 
 export function ToastList() {
   return (
-    <div class="notes" role="status">
+    <div class="toasts" role="status">
       {toasts.value.map((toast) => (
         <p key={toast} class="toast">
           <Icon name={toast.isError ? 'risk' : 'healthy'} />
