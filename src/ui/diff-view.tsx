@@ -4,6 +4,7 @@
  */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { formatCount } from './numbers.js';
 
 interface Line {
   readonly number: number;
@@ -37,7 +38,7 @@ export function DiffView({ before, after }: { readonly before: string; readonly 
     <div class="difference">
       {collapseUnchanged(pairs.value).map((item) =>
         typeof item === 'number' ? (
-          <p key={`same ${item}`}>{item} unchanged lines</p>
+          <p key={`same ${item}`}>{formatCount(item, 'unchanged line')}</p>
         ) : (
           <PairLine key={`${item.old?.number} ${item.new?.number}`} pair={item} />
         ),

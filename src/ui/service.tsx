@@ -23,7 +23,7 @@ export function ServicePage({ name }: { readonly name: string }) {
   const level = getHealthLevel(service);
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${formatInteger(service.instances)}`],
-    ['departures', `Recent departures ${formatInteger(departures.length)}`],
+    ['departures', `Departures ${formatInteger(departures.length)}`],
     ...(callers === undefined
       ? []
       : [['callers', `Callers ${formatInteger(callers.length)}`] as const]),

@@ -91,7 +91,10 @@ test('the dialog for revoking a session lists the instances that would be deregi
   const { client, open } = uiFixture();
   await client.register('ended', { port: 80 }, { id: 'with-it' });
   const { page } = await open('cluster');
-  await page.getByRole('button', { name: /^Revoke/ }).first().click();
+  await page
+    .getByRole('button', { name: /^Revoke/ })
+    .first()
+    .click();
   await page.getByRole('dialog').getByText('ended/with-it').waitFor();
   await page.keyboard.press('Escape');
 });
