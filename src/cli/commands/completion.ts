@@ -139,7 +139,7 @@ _rollcall() {
     fi
   done < <("\${words[1]}" __complete -- "\${(@)words[2,CURRENT-1]}" "$PREFIX" 2>/dev/null)
   (( \${#values} )) && compadd -l -d shown -a values
-  (( \${#directories} )) && compadd -S '' -a folders
+  (( \${#directories} )) && compadd -S '' -a directories
 }
 if [[ "\${funcstack[1]}" == _rollcall ]]; then
   _rollcall "$@"

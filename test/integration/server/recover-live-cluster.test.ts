@@ -38,7 +38,7 @@ beforeEach(async () => {
   });
 });
 
-const recover = (overrides: object = {}) =>
+const recover = (overrides: Partial<Parameters<typeof recoverCluster>[0]> = {}) =>
   recoverCluster({
     dataDirs: [join(dir, 'r1')],
     out: join(dir, 'new'),
@@ -90,7 +90,7 @@ test('recovery checks the voters listed in a damaged data directory even when it
   await startLiveMember(4, 'r4');
   await startLiveMember(5, 'r5');
   const dataDirs = [damagedDir, join(dir, 'r1')];
-  await expect(recover({ folders: dataDirs })).rejects.toThrow(
+  await expect(recover({ dataDirs })).rejects.toThrow(
     errorWith('QUORUM_AT_RISK', 'r4, r5'),
   );
 });
@@ -135,7 +135,7 @@ test('recovery never writes into a surviving data directory', async () => {
   await expect(recover({ out })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(readdirSync(join(dir, 'r1'))).toEqual(filesBefore);
   const file = join(dir, 'r1', 'identity.json');
-  await expect(recover({ folders: [file] })).rejects.toThrow(errorWith('INVALID_ARGUMENT', file));
+  await expect(recover({ dataDirs: [file] })).rejects.toThrow(errorWith('INVALID_ARGUMENT', file));
   await expect(recover({ out: file })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
   });
