@@ -25,8 +25,22 @@ describe.each(SHELLS)('%s completion', (shell) => {
   it('the shell parses its completion script without errors', (context) => {
     const args = [SYNTAX_CHECK_FLAGS[shell], writeScript(completionScript(shell))];
     const { error, status, stderr } = spawnSync(shell, args, { encoding: 'utf8' });
-    if (error !== undefined) context.skip(`there is no ${shell} here`);
+    if (error !== undefined) context.skip(`${shell} is not installed`);
     expect(stderr).toBe('');
     expect(status).toBe(0);
   });
+});
+
+it('zsh offers each candidate, and appends no space to a directory', (context) => {
+  // Outside an interactive completion there is no `compadd`, so this one prints its arguments.
+  const program = `
+    compdef() {}
+    compadd() { print -r -- "\${@[1,-3]}: \${(P)@[-1]}" }
+    fake() { print -l /config/ /limit }
+    source ${writeScript(completionScript('zsh'))}
+    words=(fake tree get /) CURRENT=4 PREFIX=/
+    _rollcall`;
+  const { error, stdout } = spawnSync('zsh', ['-f', '-c', program], { encoding: 'utf8' });
+  if (error !== undefined) context.skip('zsh is not installed');
+  expect(stdout).toBe('-l -d shown: /limit\n-S : /config/\n');
 });

@@ -51,7 +51,7 @@ test('a follower with diverged state is fenced and resynced even while the clust
   const logLines = cluster.logMessages.filter(({ member }) => member === sim.name);
   expect(logLines[0]!.fields).toMatchObject({
     event: 'member.fenced',
-    own: expect.stringMatching(/^[0-9a-f]{16}$/),
+    local: expect.stringMatching(/^[0-9a-f]{16}$/),
     majority: expect.any(String),
   });
   expect(await listFiles(cluster, sim)).not.toContain('quarantine.json');
