@@ -35,8 +35,10 @@ export function describeHealth(summary: Summary): string {
 }
 
 /**
- * Describes a service's health in full, such as "web is degraded, 30 % of the calls fail (3 UP)".
+ * Describes a service's health in full, such as "web is degraded: 30 % of the calls fail (3 UP)".
  */
 export function describeServiceHealth(service: string, summary: Summary): string {
-  return `${service} is ${describeHealth(summary)} (${describeStates(summary)})`;
+  const reason = describeHealthReason(summary);
+  const suffix = reason === '' ? '' : `: ${reason}`;
+  return `${service} is ${summary.health}${suffix} (${describeStates(summary)})`;
 }

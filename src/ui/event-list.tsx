@@ -76,7 +76,7 @@ function EventItem({ time, kind, text, actor, reason, route, day }: EventItemPro
       </span>
       {route && (
         <a href={routeToHref(route)}>
-          Details<span class="visually-hidden"> of {text}</span>
+          Details<span class="visually-hidden">: {text}</span>
           <Icon name="next" />
         </a>
       )}

@@ -87,9 +87,9 @@ test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, th
     out.split('\n').filter((outputLine) => / is (down|degraded)/.test(outputLine)),
   ).toMatchInlineSnapshot(`
     [
-      "unhealthy   dead is down, no instance is UP (0 UP, 1 DOWN)",
-      "            failing is degraded, 30 % of the calls fail (1 UP)",
-      "            short is degraded, fewer instances are UP than expected (5 of 6 UP)",
+      "unhealthy   dead is down: no instance is UP (0 UP, 1 DOWN)",
+      "            failing is degraded: 30 % of the calls fail (1 UP)",
+      "            short is degraded: fewer instances are UP than expected (5 of 6 UP)",
     ]
   `);
 }, 90_000);

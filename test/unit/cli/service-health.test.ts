@@ -29,11 +29,11 @@ it('lists the first five unhealthy services and gives a count of the rest', () =
   expect(describeUnhealthy(unhealthyServices)).toMatchInlineSnapshot(
     `
     [
-      "s0 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s1 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s2 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s3 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s4 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s0 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s1 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s2 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s3 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s4 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
       "and 2 more services",
     ]
   `,
@@ -41,11 +41,11 @@ it('lists the first five unhealthy services and gives a count of the rest', () =
   expect(describeUnhealthy(unhealthyServices.slice(1))).toMatchInlineSnapshot(
     `
     [
-      "s1 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s2 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s3 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s4 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
-      "s5 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s1 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s2 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s3 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s4 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s5 is degraded: fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
       "and 1 more service",
     ]
   `,

@@ -197,7 +197,7 @@ test('a service that lost an instance is flagged in every view, even without an 
   expect([lost.label, lost.text]).toMatchInlineSnapshot(`
     [
       "LOST",
-      "losing is degraded, instances timed out or disconnected (1 UP, 1 LOST)",
+      "losing is degraded: instances timed out or disconnected (1 UP, 1 LOST)",
     ]
   `);
 });
