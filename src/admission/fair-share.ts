@@ -35,8 +35,8 @@ export function withinFairShare(
 }
 
 /**
- * Identities that no authority issued: the ZooKeeper listener accepts any user and password, and IP
- * addresses are only a fallback.
+ * Matches identities that prove nothing about the client: `digest:` identities, because the
+ * ZooKeeper listener accepts any user and password, and `ip:` addresses.
  */
 const UNVERIFIED_IDENTITY = /^(?:ip|digest):/;
 
@@ -66,8 +66,8 @@ export function findAuthenticatedIdentity(identities: readonly string[]): string
 }
 
 /**
- * Returns the client's own identities. A protocol adapter admits a client that has not
- * authenticated yet by prepending the member's identity, which is removed here.
+ * Returns the client's own identities. A protocol adapter may prepend the member's internal
+ * identity to let a not yet authenticated client proceed; this function removes it.
  */
 export function getClientIdentities(identities: readonly string[]): readonly string[] {
   return identities.length > 1 && identities[0] === LOCAL_MEMBER_IDENTITY

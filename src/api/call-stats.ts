@@ -1,6 +1,7 @@
 /**
- * Call statistics as reported by callers. Each caller reports to one member, so the queried member
- * fans out to all others and sums the results. Each member authorizes the request itself.
+ * Statistics of the calls that clients make to services, as reported by those clients. Each client
+ * reports to one member, so the queried member fans out to all other members and sums the results.
+ * Each member authorizes the request itself.
  */
 import type * as wire from '../gen/index.js';
 import { CallTimes, NO_CALLS } from '../lib/latency-histogram.js';
@@ -82,8 +83,8 @@ export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsRe
 }
 
 /**
- * Merges the split reports of the members that have the same traffic split in force as the first
- * page.
+ * Merges the members' call statistics for a traffic split (canary). Responses from members that see
+ * a different split than the first response are ignored.
  */
 function mergeSplitReports(
   pages: readonly CallStatsResponse[],

@@ -1,6 +1,6 @@
 /**
- * API operations on the catalog: reading and registering instances, service settings, overrides,
- * suspects and departures.
+ * API operations on the service catalog: reading and registering instances, service settings,
+ * operator overrides (drains and blocks), timed-out instances and deregistration history.
  */
 
 import { decodeInstances } from '../catalog/filter.js';
@@ -80,7 +80,10 @@ export function getDrainWaitMs(
   return state === toStateEnum('DRAINING') ? readers.waitMs(service) : 0;
 }
 
-/** Adds `missing` to the counts: how many more instances should be UP. */
+/**
+ * Returns the instance counts with an added `missing` field: how many more instances must be UP to
+ * reach the expected number.
+ */
 export function withMissingCount<C extends { readonly up: number }>(counts: C, expected: number) {
   return { ...counts, missing: Math.max(0, expected - counts.up) };
 }
@@ -95,7 +98,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   wire.Services['Catalog'],
   'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
 > = {
-  /** The unary form, without a session, which accepts only static instances. */
+  /** The unary Register RPC. It has no session, so it accepts only static instances. */
   Register: {
     ...register,
     toRequest: (message, frame, caller) =>
@@ -235,7 +238,10 @@ export const CATALOG_OPERATIONS: OperationsOf<
   ),
 };
 
-/** Returns the instances that have an entry in `weights`, with that weight. */
+/**
+ * Applies effective load balancing weights to the instances, dropping those that have no entry in
+ * `weights`. Returns the list unchanged if `weights` is undefined.
+ */
 function withWeights(
   instances: readonly Instance[],
   weights: ReadonlyMap<string, number> | undefined,

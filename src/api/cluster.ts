@@ -55,8 +55,8 @@ export const CLUSTER_OPERATIONS: OperationsOf<wire.Services['Cluster'], MemberLo
 };
 
 /**
- * Returns the leading entries that fit in one response, at least one. Subjects and reasons can be
- * long.
+ * Returns as many audit log entries as fit in one response, and at least one. Entries are limited
+ * by size because their subjects and reasons can be long.
  */
 function truncateToPageSize(
   entries: readonly DisplayedAuditEntry[],

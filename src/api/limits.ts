@@ -1,8 +1,8 @@
 /** Limits of the operations that all protocols share, each with the reason for its value. */
 
 /**
- * Maximum number of polling clients tracked per service, by address. The slowest one determines how
- * long a server drains.
+ * Maximum number of polling clients tracked per service, by address. The longest poll interval
+ * among them determines how long a draining instance waits before it deregisters.
  */
 export const POLLERS_PER_SERVICE_MAX = 1_000;
 /**

@@ -58,7 +58,10 @@ export class LocalClient implements CallSink {
   readonly #cancelTimeout: Cancel;
   #lastId = 0;
   #failure: RollcallError | undefined;
-  /** Set once the session has ended or another connection has attached to it. */
+  /**
+   * The error for subsequent heartbeats. Set once the session has ended or has moved to another
+   * connection.
+   */
   #sessionError: RollcallError | undefined;
 
   /** A `timeoutMs` of 0 selects the default timeout. */
@@ -112,9 +115,9 @@ export class LocalClient implements CallSink {
     return this.#submit(request, id);
   }
 
-  /** Touches the session. Resolves once a leader with a quorum has recorded that it is alive. */
+  /** Sends a session heartbeat. Resolves once a leader, confirmed by a quorum, has recorded it. */
   async touch(): Promise<void> {
-    // Fail immediately: a touch without a session would never be acknowledged.
+    // Fail immediately, because a heartbeat for an ended session would never be acknowledged.
     if (this.#sessionError !== undefined) throw this.#sessionError;
     const number = ++this.#lastId;
     await this.#submit({ type: 'touch', number }, number, this.#touches);
@@ -158,8 +161,8 @@ export class LocalClient implements CallSink {
       case 'touched':
         return this.#settle(this.#touches, delivery.number, delivery);
       case 'sessionEnded':
-        // Reject only the touches, which would otherwise wait forever. Other requests get their own
-        // response.
+        // When the session ends, reject only the pending heartbeats, which would otherwise wait
+        // forever. Other requests get their own response.
         this.#sessionError = new RollcallError(
           'SESSION_EXPIRED',
           `the session has ended: ${delivery.cause}`,

@@ -76,8 +76,9 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
 }
 
 /**
- * Converts a principal to its forwarded form. A request for data that all clients share has no
- * client address.
+ * Converts a client's principal to the form that is forwarded to other members, with the IP address
+ * separated from the authenticated identities. The address is empty if the principal has no IP
+ * identity.
  */
 function toForwardedPrincipal({ identities, namespace = '' }: Principal) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');

@@ -1,7 +1,7 @@
 /**
- * API operations that a member handles locally, however current its replicated state is: status,
- * connected clients, machine diagnostics and recent events. Membership changes are forwarded from
- * here to the leader.
+ * API operations that a member answers from local information, even if its replicated state is
+ * stale: status, connected clients, machine diagnostics and recent events. Membership changes are
+ * forwarded from here to the leader.
  */
 
 import type * as wire from '../gen/index.js';
@@ -185,7 +185,8 @@ function getStatus(
     deps.wallMs(),
   );
   return {
-    // Many fields have the same name in the response message.
+    // Spread the status objects, because many of their fields have the same names in the response
+    // message.
     ...status,
     ...self,
     clusterId: status.clusterEpoch.clusterId,

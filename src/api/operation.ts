@@ -101,9 +101,10 @@ export function toWriteRequest(
 }
 
 /**
- * Defines a read operation. `type` is the expected type of the query result; the response also gets
- * the revision that was read. `getPageCursor` returns the revision after which the requested page
- * starts. The client has already seen that revision, so it also serves as the minimum revision.
+ * Defines a read operation. `type` is the expected type of the query result, and the response also
+ * gets the revision that was read. For paginated reads, `getPageCursor` returns the revision after
+ * which the requested page starts; the member must have applied at least that revision, because the
+ * client has already seen it.
  */
 export function readOperation<Type extends QueryResult['type'], Message extends object, Response>(
   type: Type,
@@ -184,7 +185,7 @@ function validatePageCursor(
 
 export type FailureDelivery = Delivery & { readonly type: 'failure' };
 
-/** A delivery that carries a successful result: neither a failure nor a rejection. */
+/** A response from the member that carries the result of a successful write or read. */
 export type SuccessDelivery = Delivery & { readonly type: 'outcome' | 'queryResult' };
 
 export function expectOutcome<Type extends Outcome['type']>(
@@ -216,8 +217,8 @@ export function toRejectionError(rejection: RejectedOutcome): RollcallError {
 }
 
 /**
- * Returns the rejection in a delivery, or undefined if the request succeeded or the delivery is not
- * a response.
+ * Returns the error in a message from the member to a client, or undefined if the request succeeded
+ * or the message is not a response.
  */
 export function getRejection(delivery: Delivery): Rejection | undefined {
   switch (delivery.type) {

@@ -1,6 +1,6 @@
 /**
- * Shared ticker: one timer drives all periodic tasks of a protocol adapter, such as the session
- * touches of thousands of stream registrations.
+ * Shared ticker: one timer drives all periodic tasks of a protocol adapter, such as sending session
+ * heartbeats for thousands of registrations.
  */
 
 import type { Cancel, Time } from '../lib/environment.js';

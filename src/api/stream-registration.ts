@@ -53,9 +53,9 @@ export interface RegistrationStream {
 }
 
 /**
- * Why a stream registration is closed. With `left` the client has deregistered, so the session is
- * closed immediately, or expires after its grace period if that fails. Otherwise the session
- * expires after its grace period or timeout.
+ * Why a stream registration is closed. `left`: the client deregistered, so its session is closed
+ * immediately. `peerClosed`: the client disconnected, so the session expires after its grace
+ * period. `local`: this member closed it, so the session expires after its timeout.
  */
 type CloseReason = 'left' | 'peerClosed' | 'local';
 
@@ -66,7 +66,8 @@ interface RegistrationConfig {
   readonly ids: readonly string[];
   readonly takeover: boolean;
   /**
-   * Shared by all attempts, so that attempts that waited for a leader end up in the same session.
+   * Hash of the session secret. All registration attempts use the same one, so that several
+   * attempts that were waiting for a leader open one session rather than one each.
    */
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
@@ -132,7 +133,8 @@ export class StreamRegistrations {
 }
 
 /**
- * The key includes the principal, so another principal cannot tell whether the registration exists.
+ * Returns the lookup key of a stream registration. It includes the client's identities, so that
+ * other clients cannot find the registration or tell whether it exists.
  */
 function registrationKey(
   { identities, namespace }: Principal,
@@ -260,11 +262,11 @@ const WATCH_ID = 3;
 const CLOSE_ID = 4;
 /** Request ID of the first update. Each further update gets the next ID. */
 const FIRST_UPDATE_ID = 5;
-/** Number of touches per session timeout or grace period, whichever is shorter. */
+/** Number of session heartbeats sent per session timeout or grace period, whichever is shorter. */
 const TOUCHES_PER_TIMEOUT = 3;
 /**
- * Use the longest request timeout: retrying a request that waits for a leader would only queue a
- * duplicate.
+ * Timeout for the requests of a registration attempt. It is the maximum allowed, because retrying a
+ * request that is waiting for a leader would only queue a duplicate.
  */
 const ATTEMPT_TIMEOUT_MS = REQUEST_TIMEOUT_MS_MAX;
 
@@ -406,7 +408,10 @@ class RegistrationAttempt implements CallSink {
     this.#write(REGISTER_ID, toRegisterCommand(desired.spec, { isStatic: false, takeover }));
   }
 
-  /** Registers with the next candidate ID, because another server holds the generated one. */
+  /**
+   * Retries the registration with the next candidate instance ID, because another instance already
+   * uses the generated one.
+   */
   #takeNextId(): void {
     const { desired, ids } = this.#config;
     this.#remainingIds--;
@@ -415,8 +420,9 @@ class RegistrationAttempt implements CallSink {
   }
 
   /**
-   * Completes an update. A retryable rejection leaves a gap in the session's sequence numbers,
-   * which only a new attachment can resolve, so the attempt is restarted.
+   * Reports the result of an instance update to the caller. A retryable rejection leaves a gap in
+   * the session's sequence numbers, which only reconnecting to the session can resolve, so the
+   * registration is then restarted.
    */
   #onUpdateResult(delivery: SuccessDelivery, onUpdated: UpdateCallback): void {
     this.#pendingUpdates.delete(delivery.id);
@@ -426,7 +432,8 @@ class RegistrationAttempt implements CallSink {
   }
 
   /**
-   * Assigns the sequence number only when the write is sent, so that an unsent write leaves no gap.
+   * Submits a write in the registration's session. Its sequence number is assigned only when it is
+   * actually sent, so that an unsent write leaves no gap.
    */
   #write(id: number, body: CommandBody): void {
     this.#submitLater(() => {
@@ -435,7 +442,10 @@ class RegistrationAttempt implements CallSink {
     });
   }
 
-  /** Defers the request, because a delivery sink must not re-enter the service. */
+  /**
+   * Submits a request asynchronously, because the member's API must not be called from inside one
+   * of its own callbacks.
+   */
   #submitLater(request: () => Request): void {
     this.#context.deps.defer(() => {
       if (!this.#isClosed) this.#attachment.submit([request()]);
@@ -462,8 +472,8 @@ class RegistrationAttempt implements CallSink {
   }
 
   /**
-   * If the node was deleted with its session, the instance is registered again. If it was removed
-   * deliberately, it is not.
+   * Handles the deletion of the instance's node. The instance is registered again if its session
+   * was lost, but not if it was deregistered deliberately.
    */
   #onNodeDeleted({ cause }: TreeEvent): void {
     const reason = DELIBERATE_REMOVAL_MESSAGES[cause];
@@ -482,8 +492,8 @@ class RegistrationAttempt implements CallSink {
   }
 
   /**
-   * Ends the attempt permanently and closes its session. The work is deferred, because a delivery
-   * sink must not re-enter the service.
+   * Ends this registration attempt without a retry and closes its session. Closing is deferred,
+   * because the member's API must not be called from inside one of its own callbacks.
    */
   #finish(notify: () => void): void {
     this.#isClosed = true;

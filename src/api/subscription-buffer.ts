@@ -1,8 +1,9 @@
 /**
- * Send buffer with backpressure for one subscriber of a service. It accepts every delivery, however
+ * Send buffer with backpressure for one subscriber of a service. It accepts every update, however
  * slow the subscriber is. While the buffer is idle, changes pass straight through; otherwise they
- * are coalesced to one change per instance, and large messages are encoded in chunks. Invariant: no
- * message, such as a bookmark, claims more than the messages sent before it have delivered.
+ * are coalesced to one change per instance, and large messages are encoded in chunks. Invariant: a
+ * message that confirms a revision (such as a bookmark) is sent only after all changes up to that
+ * revision.
  */
 import { type BacklogBatch, InstanceBacklog } from '../catalog/event-translator.js';
 import { type ServiceSnapshot, SnapshotAssembler } from '../catalog/snapshot.js';
@@ -23,8 +24,8 @@ export interface SubscriptionEncoder<Message> {
   changes(batch: EventBatch): readonly Message[];
   caughtUp(coalesced: BacklogBatch): Iterable<Message>;
   /**
-   * Encodes the settings in the service's node, which is undefined if it does not exist. Returns no
-   * messages if the subscriber already has them.
+   * Encodes the service settings stored in the service's node; the node is undefined if it does not
+   * exist. Returns no messages if the subscriber already has these settings.
    */
   settings(service: TreeNode | undefined): readonly Message[];
   bookmark(revision: Revision): Message;
@@ -49,7 +50,10 @@ export class SubscriptionBuffer<Message> {
   #snapshot: ServiceSnapshot | undefined;
   /** The latest pending event of the service node itself. */
   #serviceEvent: TreeEvent | undefined;
-  /** The revision of a `live` message that has not been sent yet. */
+  /**
+   * Revision of the unsent `live` message, which tells the subscriber that its stream is no longer
+   * stale.
+   */
   #pendingLive: Revision | undefined;
   #needsSnapshot = false;
 
@@ -86,8 +90,9 @@ export class SubscriptionBuffer<Message> {
   }
 
   /**
-   * Ends the input, after which `next` returns only what is already buffered. Returns the revision
-   * of an unsent `live` message, which the caller must now send itself.
+   * Stops accepting updates, after which `next` returns only what is already buffered. If a `live`
+   * message (the stream is no longer stale) was not sent yet, returns its revision so that the
+   * caller can send it.
    */
   stop(): Revision | undefined {
     const live = this.#pendingLive;
@@ -97,8 +102,8 @@ export class SubscriptionBuffer<Message> {
   }
 
   /**
-   * Accepts a delivery and returns the messages that can be sent immediately. The rest is buffered
-   * for `next`.
+   * Accepts a watch update and returns the messages that can be sent to the subscriber immediately.
+   * The rest is buffered and returned by `next`.
    */
   push(delivery: Delivery, hasCapacity: boolean): readonly Message[] {
     const canPassThrough = hasCapacity && this.#isIdle();

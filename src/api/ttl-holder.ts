@@ -1,10 +1,10 @@
 /**
- * Decides who owns a TTL registration: an identity together with the registered address and port.
- * Each owner has its own session, whose name is derived from these, so any member can find it and
- * no other owner's requests go through it.
+ * Decides who owns a TTL registration. An owner is an authenticated identity together with the
+ * registered address and port. Each owner has its own session, whose name is derived from the
+ * owner, so any member can find the session and no other owner can use it.
  *
  * A session name consists of a fixed prefix, a hash of the owner, and a hash of the health checks
- * that the owner has delegated to the members.
+ * that the owner has asked the members to run.
  */
 import { createHash } from 'node:crypto';
 import { findAuthenticatedIdentity } from '../admission/fair-share.js';
@@ -33,8 +33,8 @@ export type RegistrationTarget = Pick<InstanceSpec, 'service' | 'id'> &
   Partial<Pick<InstanceSpec, 'address' | 'port'>>;
 
 /**
- * Derives the name of an owner's session. The source address is not part of it, because it may
- * change between requests.
+ * Derives the session name for the owner of a TTL registration. The client's source address is not
+ * included, because it may change between requests.
  */
 export function deriveSessionName(owner: TtlOwner, checks = ''): Uint8Array {
   const { identities, namespace, service, id, address, port } = owner;
@@ -58,17 +58,19 @@ export function isSessionOf(name: Uint8Array, owner: TtlOwner): boolean {
 }
 
 /**
- * Returns whether the owner itself registered these checks, as opposed to another client that wrote
- * its node.
+ * Returns whether these health checks are the ones that the instance's owner registered, by
+ * comparing their hash with the one in the session name. This detects checks that another client
+ * wrote into the instance's node.
  */
 export function hasDelegatedChecks(name: Uint8Array, checks: string): boolean {
   return Buffer.compare(name.subarray(CHECKS_OFFSET), hash(checks, CHECKS_HASH_BYTES)) === 0;
 }
 
 /**
- * Returns whether a request with the owner's identity comes from a different server. If the request
- * has no address, this is true only if its source address belongs to a former owner and not to the
- * current one, because an unknown source may be the owner's new address.
+ * Returns whether a request comes from a different server than the one that owns the registration,
+ * although both use the same identity. If the request names no address, its source address is used:
+ * it counts as a different server only if it belongs to a former owner, because an unknown source
+ * may be the current owner's new address.
  */
 export function isFromOtherServer(
   { address, port }: RegistrationTarget,

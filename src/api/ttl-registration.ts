@@ -1,9 +1,9 @@
 /**
  * TTL registrations, which a server keeps alive by renewing them through any member and any
- * protocol. `ttl-holder.ts` decides who owns one.
+ * protocol. `ttl-ownership.ts` decides who owns one.
  *
- * Invariants: an unchanged renewal writes nothing. Every request in a session renews it, so a
- * request joins the session only after it has been accepted.
+ * Invariants: an unchanged renewal writes nothing to the log. A request uses the registration's
+ * session only after it has been validated, because any request in the session would renew it.
  */
 
 import { validateBody } from '../codec/command.js';
@@ -47,14 +47,20 @@ export interface TtlRegistrationResult {
   readonly revision: Revision;
   /** How long the client should wait before it renews. */
   readonly renewAfterMs: number;
-  /** For a draining instance, the time after which all its callers have been notified. */
+  /**
+   * How long a draining instance should wait, in milliseconds, until all its clients have noticed
+   * the drain.
+   */
   readonly drainWaitMs: number;
 }
 
 export interface TtlCaller extends RequestContext, Pick<CallerInfo, 'allowedReservedTag'> {
   /** The source address of the request. */
   readonly address: string;
-  /** The health checks that the caller delegates to the members, in the adapter's encoding. */
+  /**
+   * The health checks that the client asks the members to run for it, encoded by the protocol
+   * adapter.
+   */
   readonly checks?: string | undefined;
 }
 
@@ -75,10 +81,14 @@ interface InFlightRequest {
 
 /** Register options for an owner that updates its existing registration. */
 const UPDATE_IN_PLACE = { isStatic: false, takeover: false };
-/** Renewals per TTL, so that two in a row may fail. */
+/**
+ * Number of renewals that a client should send per TTL period, so that two consecutive ones may
+ * fail without the registration expiring.
+ */
 const RENEWALS_PER_TTL = 3;
 /**
- * Maximum attempts when the session has expired or was changed concurrently through another member.
+ * Maximum number of attempts for a TTL registration request whose session has expired or was
+ * changed concurrently through another member.
  */
 const ATTEMPTS_MAX = 4;
 const SESSION_CONFLICT_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -125,8 +135,9 @@ export class TtlRegistrations {
   }
 
   /**
-   * Renews a registration, for protocols whose heartbeat does not repeat it in full. If `update` is
-   * given, it also changes the instance. Rejects like `deregister`.
+   * Renews a TTL registration, for protocols whose heartbeat does not repeat the full registration.
+   * If `update` is given, it also changes the instance. Rejects with NO_NODE if the caller has no
+   * such registration, and with ID_IN_USE if another server owns it.
    */
   renew(
     target: RegistrationTarget,
@@ -143,8 +154,9 @@ export class TtlRegistrations {
   }
 
   /**
-   * Renews the registration and reports that a probe of the instance timed out, which turns a
-   * healthy instance into a suspect. `timeoutMs` is the longest time from a failure to this report.
+   * Renews the registration and reports that a health probe of the instance timed out, which marks
+   * a healthy instance as suspect (possibly dead). `timeoutMs` is the longest time that can pass
+   * between the instance failing and this report.
    */
   reportTimeout(target: RegistrationTarget, caller: TtlCaller, timeoutMs: number): Promise<void> {
     const { service, id } = target;
@@ -167,9 +179,9 @@ export class TtlRegistrations {
   }
 
   /**
-   * Returns the caller on whose behalf a member reports the results of `checks`: the registration's
-   * owner, with the identities and permissions recorded in its session. Rejects with NO_NODE unless
-   * the owner has delegated exactly these checks.
+   * Returns the owner of a TTL registration, with the identities recorded in its session, so that a
+   * member can report health check results on its behalf. Rejects with NO_NODE unless the owner
+   * registered exactly these `checks`.
    */
   async resolveCheckOwner(target: RegistrationTarget, checks: string): Promise<TtlCaller> {
     const member = { principal: { identities: [LOCAL_MEMBER_IDENTITY] }, timeoutMs: 0 };
@@ -320,7 +332,10 @@ async function retryOnSessionConflict<Result>(attempt: () => Promise<Result>): P
   }
 }
 
-/** Shares the session with this name. Returns undefined if this member knows no such session. */
+/**
+ * Attaches the client to the named session without disconnecting its other connections. Returns
+ * undefined if this member does not know the session.
+ */
 async function shareSession(
   client: LocalClient,
   secretHash: Uint8Array,
@@ -343,9 +358,9 @@ async function joinSession(client: LocalClient, { session }: TtlRegistration): P
 }
 
 /**
- * Throws the error that the registration would fail with, without opening a session or writing. A
- * permission denial is left to the real registration, so that it is logged and counted. A caller
- * without the `register` permission never gets here, because it cannot read the registration.
+ * Performs a dry run of the registration and throws the error that it would fail with, so that no
+ * session is opened in vain. Permission errors are not thrown here; the real registration reports
+ * them, so that they are logged and counted.
  */
 async function assertAcceptable(
   client: LocalClient,
@@ -365,7 +380,8 @@ async function registerInSession(
 ): Promise<RegisteredInstance> {
   const { spec, takeover } = config;
   const { existing, revision } = await readRegistration(client, spec);
-  // Only the TTL changed, or the same request has already succeeded through another member.
+  // No write is needed if the registration is already stored: only the TTL changed, or the same
+  // request has succeeded through another member.
   if (isUnchanged(existing, config)) {
     await client.touch();
     return { instance: existing.instance, revision };

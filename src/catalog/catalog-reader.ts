@@ -9,8 +9,9 @@ import type { InstanceChange } from './changes.js';
 import type { SettingsView } from './service-view.js';
 
 /**
- * A service as one client sees it. Invariant: it reflects all changes up to `revision`, including
- * all removals of a session that ended.
+ * A snapshot of one service's instances and settings, limited to what the requesting client may
+ * read. Invariant: it reflects all changes up to `revision`, so the instances of an ended session
+ * are never partly removed.
  */
 export interface ServiceState {
   /**
@@ -25,7 +26,10 @@ export interface ServiceState {
    * next change.
    */
   readonly lastChangeRevision: number;
-  /** The token of the cluster epoch that the revisions belong to. */
+  /**
+   * Identifies the cluster epoch (the history that revisions belong to). It changes when the
+   * cluster is restored from a backup.
+   */
   readonly clusterEpoch: string;
   /**
    * Returns the changes after a revision, in order. Returns undefined if the revision is too old or
@@ -34,11 +38,14 @@ export interface ServiceState {
   since(revision: number): readonly InstanceChange[] | undefined;
 }
 
-/** All services as one client sees them, with the same consistency guarantee as `ServiceState`. */
+/** A consistent snapshot, at one revision, of all services that the requesting client may read. */
 export interface CatalogState {
   /** The services that have instances, sorted by name. Each list is in registration order. */
   readonly services: ReadonlyMap<string, readonly Instance[]>;
-  /** The traffic splits, by service name. When a split changes, `services` is a new map too. */
+  /**
+   * The traffic splits, by service name. Whenever a split changes, the `services` map is also
+   * replaced, so callers can detect any change by comparing that map's identity.
+   */
   readonly splits: ReadonlyMap<string, Split>;
   readonly revision: number;
   /** The revision of the last change to any instance or service settings, at least 1. */

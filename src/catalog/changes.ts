@@ -1,7 +1,7 @@
 /**
- * Classifies a change to an instance's node as a join, a change, a leave or nothing for a
- * subscriber. This is the only place that decides it, for all subscribers, however much of the
- * instance list they keep.
+ * Translates a change to an instance's node into the event that a service's subscriber sees: a
+ * join, a change, a leave, or none. All subscription code uses this one function, so that the
+ * events are consistent.
  */
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { Cause, EventType } from '../model/event.js';
@@ -17,8 +17,9 @@ export type InstanceChange = {
 );
 
 export interface NodeChange {
-  /** The event type of the node change. `cause` gives the reason. */
+  /** The event type of the node change. */
   readonly type: EventType;
+  /** What caused the change, such as a client request or a session expiry. */
   readonly cause: Cause;
   readonly revision: number;
   /**

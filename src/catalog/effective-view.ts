@@ -1,12 +1,12 @@
 /**
- * Tracks the effective instances of a service as they were sent on a stream, and computes the
- * changes from one such view to the next. Both gRPC and SSE subscribers use it. Pure.
+ * Tracks the effective instances of a service (those left after routing, with their final weights)
+ * as last sent to a gRPC or SSE subscriber, and computes the changes to send next. Pure.
  *
- * `effectiveInstances` normalizes the weights of a traffic split, so one join would change the
- * weights of a whole side. A view instead keeps the weights that were already sent, and scales a
- * new instance to match them. Invariant: a view has the same instances as `effectiveInstances`, the
- * same ones have weight 0, and each side's traffic share is within SHARE_TOLERANCE of its exact
- * share.
+ * A traffic split divides instances into an old and a new group. Its weights are normalized, so one
+ * new instance would change the weight of its whole group. To avoid resending them all, an
+ * `EffectiveView` keeps the weights already sent and scales the new instance to match. Invariant:
+ * it has the same instances as `getEffectiveInstances`, the same ones have weight 0, and each
+ * group's traffic share is within SHARE_TOLERANCE of the exact share.
  */
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
@@ -24,11 +24,14 @@ import {
 } from './routing.js';
 import { getSide, parseSplit, type Side } from './split.js';
 
-/** Maximum relative error of a side's traffic share before its weights are sent again. */
+/**
+ * Maximum relative error in the traffic share of either group (old or new) of a traffic split.
+ * Beyond it, the group's weights are recomputed and sent to subscribers again.
+ */
 const SHARE_TOLERANCE = 0.02;
 /**
- * The largest weight must stay within this factor of WEIGHT_MAX, to preserve precision and avoid
- * overflow.
+ * Maximum factor by which the largest instance weight may drift above or below `WEIGHT_MAX` before
+ * all weights are recomputed. It preserves precision and avoids overflow.
  */
 const SCALE_DRIFT_MAX = 4;
 const SIDES = ['old', 'new'] as const;
@@ -44,17 +47,26 @@ interface Entry {
 
 interface Scale {
   readonly split: Split;
-  /** The weight that is sent for each unit of registered weight. */
+  /**
+   * For each group of the traffic split (old and new), the multiplier that converts an instance's
+   * registered weight to the weight sent to subscribers.
+   */
   readonly factors: BySide<number>;
 }
 
 export interface EffectiveView {
   /** The revision of the service's last change. */
   readonly lastChangeRevision: number;
-  /** The effective instances, in registration order. */
+  /**
+   * The instances that remain after filtering and routing, with their final weights, in
+   * registration order.
+   */
   readonly instances: readonly Instance[];
   readonly entries: ReadonlyMap<string, Entry>;
-  /** The weight scale. It is set while both sides of a split receive traffic. */
+  /**
+   * The multipliers that convert registered weights to the weights sent to subscribers. Undefined
+   * unless both groups (old and new) of a traffic split receive traffic.
+   */
   readonly scale: Scale | undefined;
 }
 
@@ -63,8 +75,8 @@ const needsNoRouting = memoizeWeak(
 );
 
 /**
- * Returns whether the effective instances equal the registered ones under every filter, so that no
- * routing is needed.
+ * Returns whether routing would leave the service's instances unchanged: it has no traffic split,
+ * and no instance has weight 0 or was restored from a backup.
  */
 export function isUnrouted({ instances, settings }: Service): boolean {
   return parseSplit(settings) === undefined && needsNoRouting(instances);
@@ -90,7 +102,10 @@ function getCachedView(
   return view;
 }
 
-/** Returns the view of a subscriber that was sent the instances exactly as they are registered. */
+/**
+ * Returns the instance list held by a subscriber that was sent the matching instances as they are
+ * registered, without routing applied.
+ */
 export function registeredView(
   service: Service,
   filter: InstanceFilter | undefined,
@@ -103,8 +118,9 @@ export function registeredView(
 }
 
 /**
- * Returns the effective view at the service's revision, computed once per filter. It continues the
- * weight scale of `previous`, which is the view of the first subscriber to request it.
+ * Returns the service's instances after filtering and routing, cached per filter. Where possible it
+ * keeps the weights of `previousView`, the list that was last sent, so that few instances must be
+ * resent. On a cache hit, `previousView` is ignored.
  */
 export function effectiveView(
   service: Service,
@@ -132,7 +148,7 @@ function buildView(
   return { lastChangeRevision, instances: entries.map(({ sent }) => sent), entries: byId, scale };
 }
 
-/** Sums the counts and weights of the endpoints on each side of a split. */
+/** Sums the instance counts and weights of each group (old and new) of a traffic split. */
 function computeSideTotals(entries: readonly Entry[], split: Split) {
   const zero = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
   const totals = { old: zero(), new: zero() };
@@ -157,8 +173,9 @@ function computeScale(entries: readonly Entry[], split: Split): Scale | undefine
 }
 
 /**
- * Tries to keep all weights that were already sent, or else those of the side with more endpoints.
- * Returns undefined if neither gives the sides their traffic shares, or if the split has changed.
+ * Computes traffic split weights that change as few already sent weights as possible. It first
+ * tries keeping all of them, then only those of the larger group. Returns undefined if neither
+ * gives both groups their configured traffic shares, or if the split has changed.
  */
 function continueScale(
   exact: readonly Entry[],
@@ -210,9 +227,10 @@ const changeCacheFor = memoizeWeak(
 );
 
 /**
- * Returns the changes that turn one view into another. All subscribers get the same array. `to` is
- * a view of `service`, and `missed` holds the registered changes in between, if they are still
- * known. An instance that is still registered leaves with the reason `filtered`.
+ * Returns the joins, changes and leaves that turn the instance list `fromView` into `toView`. The
+ * result is cached and shared by all subscribers. `missed` holds the registration changes in
+ * between, if still known, and supplies the leave reasons. An instance that is dropped but still
+ * registered leaves with the reason `filtered`.
  */
 export function changesBetween(
   from: EffectiveView,

@@ -1,6 +1,7 @@
 /**
- * Compares epoch tokens to decide whether two revisions are comparable. Pure. An empty token means
- * that the epoch is not known yet, and matches every epoch.
+ * Compares cluster epochs to decide whether two revisions belong to the same history; a restore
+ * from backup starts a new epoch. An empty epoch token means that the epoch is not known yet, and
+ * matches every epoch. Pure.
  */
 import { parseEpochToken } from '../model/cluster-epoch.js';
 

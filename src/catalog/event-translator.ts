@@ -1,8 +1,8 @@
 /**
- * Translates tree events into instance changes for one subscriber without caching the instances,
- * because each event says whether its instance was registered before. With a filter, it tracks ids.
- * After a snapshot, these are the ids sent to the subscriber. Before one, they are the ids that
- * failed the filter, and any other id may have been sent.
+ * Translates node events into instance joins, changes and leaves for one subscriber, without
+ * caching the instances. If the subscriber has a filter, it tracks instance ids to know what the
+ * subscriber has seen: the ids that were sent or, if the subscriber resumed without a snapshot, the
+ * ids that the filter excluded.
  */
 import { buildInstance, decodeHostPort, decodeInstance } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
@@ -18,7 +18,10 @@ export class InstanceEventTranslator {
   readonly #filter: InstanceFilter | undefined;
   /** The ids sent to the subscriber. Undefined until it receives a snapshot. */
   #sentIds: Set<string> | undefined;
-  /** Before the first snapshot: the ids that failed the filter when they were last seen. */
+  /**
+   * The ids of the instances that the subscriber's filter excluded when they were last seen. Used
+   * only until the subscriber receives a snapshot.
+   */
   readonly #filteredOutIds = new Set<string>();
 
   constructor(filter?: InstanceFilter) {
@@ -104,7 +107,10 @@ function createStubInstance({ path, stat, revision }: TreeEvent): Instance {
 }
 
 interface PendingChange {
-  /** The first event for this instance since the subscriber was last notified of it. */
+  /**
+   * The earliest buffered event for this instance. It shows whether the instance was registered
+   * when the subscriber was last notified.
+   */
   readonly first: TreeEvent;
   /** The event that deleted the instance, if any. */
   readonly deleteEvent: TreeEvent | undefined;
@@ -112,7 +118,10 @@ interface PendingChange {
   readonly current: TreeEvent | undefined;
 }
 
-/** A buffered event, and whether its instance was registered as far as the subscriber knows. */
+/**
+ * An event buffered for a slow subscriber, and whether the subscriber was last told that the
+ * event's instance is registered.
+ */
 export interface BacklogEvent {
   readonly event: TreeEvent;
   readonly wasRegistered: boolean;
@@ -127,10 +136,10 @@ export interface BacklogBatch {
 }
 
 /**
- * Coalescing buffer for a slow subscriber under backpressure. It holds each instance's latest state
- * relative to what the subscriber last received. An instance that joined and left in the meantime
- * is omitted; one that left and registered again yields a leave and a join. Its size is bounded by
- * the number of instances at the start plus the number now.
+ * Coalescing buffer of instance events for a slow subscriber under backpressure. It keeps only the
+ * net change of each instance. An instance that joined and left in the meantime is omitted; one
+ * that left and registered again yields a leave and a join. Its size is bounded by the number of
+ * instances when buffering began plus the number now.
  */
 export class InstanceBacklog {
   readonly #path: string;
@@ -138,7 +147,7 @@ export class InstanceBacklog {
   #revision: Revision = NO_INDEX;
   #batchCount = 0;
 
-  /** `path` is the path of the service's node. */
+  /** Creates an empty event buffer for the service whose node is at `path`. */
   constructor(path: string) {
     this.#path = path;
   }

@@ -1,14 +1,17 @@
 /**
- * Reserved tags, in which a protocol adapter stores, as JSON, the protocol's fields that an
- * instance has no place for. Registrations may not set them. This is not a security boundary,
- * because raw node writes bypass it, so every reader validates such a tag and ignores a malformed
- * one.
+ * Reserved instance tags (`consul`, `eureka`), in which a protocol adapter stores as JSON the
+ * protocol's fields that Rollcall's instance model lacks. User registrations may not set them.
+ * Direct node writes bypass that check, so readers must validate these tags and ignore malformed
+ * ones.
  */
 import type { InstanceSpec } from '../model/instance.js';
 
 export type ReservedTag = 'consul' | 'eureka';
 
-/** The tag that names the mirror that created a copy of an instance. */
+/**
+ * The tag set on an instance that `rollcall mirror` copied from another registry. Its value names
+ * the mirror.
+ */
 export const MIRRORED_FROM = 'mirrored-from';
 
 type Tags = InstanceSpec['tags'];
@@ -24,8 +27,8 @@ export function validateTagNames(names: readonly string[]): string | undefined {
 }
 
 /**
- * Checks the tags of a registration. An adapter may set `ownTag`, and a mirror's copy keeps the
- * reserved tags of its original.
+ * Returns an error message if a registration sets a reserved tag. A protocol adapter may set its
+ * own reserved tag (`ownTag`), and an instance mirrored from another registry may set any.
  */
 export function validateRegistrationTags(tags: Tags, ownTag?: ReservedTag): string | undefined {
   if (tags[MIRRORED_FROM] !== undefined) return undefined;

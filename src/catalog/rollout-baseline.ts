@@ -1,7 +1,7 @@
 /**
- * The baseline of a rollout: the results of the old version, against which the new one is compared.
- * Identities differ (one is far away, another requests only missing pages), so each is compared
- * with its own earlier results if it has any. Pure.
+ * The baseline of a canary rollout: the call results of the old version, against which the new
+ * version is compared. Callers can differ in latency and error rate for their own reasons, so each
+ * caller identity is compared with its own earlier results if it has any. Pure.
  */
 import { CallTimes } from '../lib/latency-histogram.js';
 import {
@@ -13,30 +13,35 @@ import {
 import type { Baseline, CallSummary } from '../model/rollout.js';
 
 /**
- * Minimum sample size. Fewer responses cannot detect a version that fails one request in a hundred.
+ * Minimum number of responses needed to judge a version in a rollout. A smaller sample cannot
+ * detect a 1% failure rate.
  */
 export const RESPONSES_MIN = 500;
 /**
- * Maximum number of identities in a baseline. It is stored in the service's settings, which every
- * subscriber receives.
+ * Maximum number of caller identities whose results a rollout's baseline stores individually. The
+ * baseline must stay small, because it is part of the service's settings, which every subscriber
+ * receives.
  */
 const BASELINE_IDENTITIES_MAX = 64;
 /**
- * Minimum number of requests before an identity's own results can show that it differs from the
- * others.
+ * Minimum number of requests that a caller identity must have made before its own results are used
+ * in addition to the results shared by all callers.
  */
 const IDENTITY_REQUESTS_MIN = 5;
 /**
- * A failure rate up to this multiple of the old one is tolerated, however statistically significant
- * it is.
+ * The new version's failure rate may be up to this multiple of the old version's without counting
+ * as worse, even if the difference is statistically significant.
  */
 const FAILURE_RATIO_MAX = 1.5;
-/** The deviance at which a difference is suspicious: two standard deviations, squared. */
+/**
+ * The G-test statistic (deviance) at which a difference between two versions is suspicious, which
+ * blocks a rollout's next step. It corresponds to two standard deviations.
+ */
 export const SUSPICIOUS_DEVIANCE = 2 ** 2;
 /**
- * The deviance at which a difference counts as proven: 4.5 standard deviations, squared. A version
- * is evaluated every second, and each evaluation can be a false positive. With 4 standard
- * deviations, up to 20 of 5000 healthy versions would be rolled back.
+ * The G-test statistic (deviance) at which a difference between two versions is significant enough
+ * for a rollback. It corresponds to 4.5 standard deviations. The threshold is high because the test
+ * is repeated every second: at 4, up to 20 of 5000 healthy versions would be rolled back.
  */
 export const SIGNIFICANT_DEVIANCE = 4.5 ** 2;
 
@@ -53,7 +58,10 @@ export function summarize({ requests, failures, clientErrors, times }: CallResul
   return { requests, failures, clientErrors, medianMs: histogram.quantileMs(0.5) };
 }
 
-/** Sums the reports of all identities, for display. */
+/**
+ * Sums the call results that all callers reported, separately for the old and the new version, for
+ * display.
+ */
 export function sumReports(
   reports: readonly VersionCallResults[],
 ): Record<keyof VersionCallResults, CallSummary> {
@@ -63,8 +71,9 @@ export function sumReports(
 }
 
 /**
- * Returns the baseline of the first step, from the service's recent calls and the reports under its
- * current split. `callers` counts connections, which is an upper bound for the identities.
+ * Returns the baseline (the old version's call results) for the first step of a rollout. It is
+ * built from the service's recent calls and any reports under its current traffic split. `callers`
+ * is a connection count, used as an upper bound on the number of caller identities.
  */
 export function initialBaseline(
   recent: (CallSummary & { readonly callers: number }) | undefined,
@@ -77,8 +86,8 @@ export function initialBaseline(
 }
 
 /**
- * Returns the baseline for the next step. It retains the identities that differ most from the
- * shared results.
+ * Returns the baseline (the old version's call results) for the next step of a rollout. It keeps
+ * individual results for the caller identities that differ most from the typical caller.
  */
 export function updateBaseline(
   previous: Baseline,
@@ -109,9 +118,9 @@ export function updateBaseline(
 }
 
 /**
- * Adds the earlier results to the current ones, unless the old version's behavior has changed. The
- * last step has no other reference, so a single small, unusually good sample would otherwise block
- * it forever.
+ * Merges the old version's call results from earlier rollout steps into the current ones, unless
+ * its error rates have changed significantly. Merging enlarges the sample: the final step sends no
+ * traffic to the old version, so one small, unusually good sample could otherwise block it forever.
  */
 function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
   if (current === earlier || earlier.requests === 0) return current;
@@ -133,16 +142,18 @@ function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary 
 }
 
 /**
- * Returns the old version's results for identities that have too few requests of their own. No
- * single identity can move them beyond the results of the others: for each metric the worst
- * identity is left out, from three on also the best, and none outweighs the second largest.
+ * Returns the old version's typical call results across all callers, used as the reference for
+ * callers with too few requests of their own. It is a trimmed estimate that no single caller can
+ * skew: each metric drops the worst caller (and the best, if there are three or more), and no
+ * caller weighs more than the second largest.
  */
 export function computeSharedResults(
   oldSummaries: readonly CallSummary[],
   previous: Baseline,
 ): CallSummary {
   const active = oldSummaries.filter(({ requests }) => requests > 0);
-  // At 100% rollout, only a forged report contains requests to the old version.
+  // Keep the previous results if too few callers report requests to the old version. At 100%
+  // rollout, such a report can only be forged.
   if (active.length < Math.min(oldSummaries.length, 3)) return previous.shared;
   if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, previous.shared);
   const cap = secondLargest(active.map(({ requests }) => requests));
@@ -172,7 +183,10 @@ export function computeSharedResults(
   return preferCurrent(current, previous.shared);
 }
 
-/** The values that one identity's requests to the new version are compared with. */
+/**
+ * The old version's failure rate, 4xx rate and latency, against which one caller's requests to the
+ * new version are compared.
+ */
 export interface Reference {
   /** The counts that provide the reference failure rate and sample size. */
   readonly counts: CallCounts;
@@ -190,7 +204,8 @@ export function selectReference(
     current.requests >= RESPONSES_MIN ? [current] : [current, earlier ?? NO_RESULTS];
   const identityResults = candidates.filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN);
   const main = identityResults.find(({ requests }) => requests >= RESPONSES_MIN) ?? shared;
-  // An identity's own small sample can only make the comparison more lenient.
+  // Use the worst of these results as the reference, so that a caller's own small sample can relax
+  // the comparison but never tighten it.
   const references = [main, ...identityResults].filter(({ requests }) => requests > 0);
   return {
     counts: identityResults.find((sample) => failsMore(sample, main)) ?? main,
@@ -219,9 +234,9 @@ function failsMore(a: CallCounts, b: CallCounts): boolean {
 }
 
 /**
- * Returns the evidence that `newCounts` has a higher failure rate than `old`, or 0 within the
- * tolerated ratio. An old version without a known failure is assumed to have succeeded at least
- * `RESPONSES_MIN` times.
+ * Returns the G-test statistic for the new version having a higher failure rate than the old one,
+ * or 0 if the increase is within `FAILURE_RATIO_MAX`. If the old version has no failures, its
+ * sample is assumed to have at least `RESPONSES_MIN` requests.
  */
 export function failureDeviance(newCounts: CallCounts, old: CallCounts): number {
   const { failures } = old;
@@ -231,8 +246,9 @@ export function failureDeviance(newCounts: CallCounts, old: CallCounts): number 
 }
 
 /**
- * The likelihood-ratio statistic (G-test) for two samples having the same rate, in squared standard
- * deviations. A z-test would accept three failures in a row as proof where few are expected.
+ * Returns the G-test (likelihood-ratio) statistic for the hypothesis that two samples have the same
+ * failure rate; larger values mean stronger evidence of a difference. It is used instead of a
+ * z-test, which overstates significance when very few failures are expected.
  */
 export function deviance(a: CallCounts, b: CallCounts): number {
   const rate = (a.failures + b.failures) / (a.requests + b.requests);
@@ -264,8 +280,8 @@ export function encodeBaseline({ identities, shared, byIdentity }: Baseline): st
 }
 
 /**
- * The largest number that fits the baseline field. A reporter can claim any latency, and a value
- * that fails validation would stop the command that drives the rollout.
+ * The largest number that the `rollout.baseline` setting accepts. Values are clamped to it, because
+ * a caller can report any latency, and a failed settings write would abort the `rollout` command.
  */
 const FIELD_NUMBER_MAX = 10 ** 15 - 1;
 

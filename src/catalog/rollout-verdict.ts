@@ -1,9 +1,9 @@
 /**
  * Canary analysis: decides from the callers' reports whether the new version of a service is worse
- * than the old one. Weak evidence blocks a promotion, and strong evidence triggers a rollback.
- * Invariants: no report can outweigh another identity's evidence against a promotion, and with
- * three or more identities a rollback must hold without the reports of any single one. The rules
- * are in docs/guides/rollouts.md. Pure.
+ * than the old one. Weak evidence blocks the next traffic increase, and strong evidence triggers a
+ * rollback. To resist forged reports, one caller identity cannot cancel out another's evidence
+ * against the new version, and with three or more identities it cannot cause a rollback alone. The
+ * rules are in docs/guides/rollouts.md. Pure.
  */
 import { boundMs, type CallTimesRow } from '../lib/latency-histogram.js';
 import type { CallResults, SplitReport } from '../model/call-stats.js';
@@ -31,30 +31,37 @@ export const DEFAULT_LIMITS: RolloutLimits = {
 };
 
 /**
- * Minimum number of bad responses that can block a promotion. The caller that saw fewer may never
- * call again to clear the suspicion.
+ * Minimum number of failed, 4xx or slow responses needed to block a rollout's next step. With a
+ * lower threshold, a caller that saw one bad response and never called again would block it
+ * forever.
  */
 const SUSPICIOUS_COUNT_MIN = 3;
 const PROVEN_FAILURES_MIN = 5;
 /**
- * Fewer than `PROVEN_FAILURES_MIN` failures block a promotion only at this rate or above. Otherwise
- * they would block it forever.
+ * Minimum failure rate at which a small number of failures (fewer than `PROVEN_FAILURES_MIN`)
+ * blocks a rollout's next step. Without it, a few early failures would block the rollout forever.
  */
 const FEW_FAILURES_RATE_MIN = 0.01;
 /**
- * Minimum number of responses before latency or 4xx can trigger a rollback. The warm-up must also
- * be over, so that a cold start does not count.
+ * Minimum number of responses from the new version before high latency or 4xx rates can trigger a
+ * rollback.
  */
 const PROVEN_RESPONSES_MIN = 300;
-/** The warm-up period of a step is the step's duration, clamped to these bounds. */
+/**
+ * Bounds of a rollout step's warm-up period, during which latency and 4xx responses cannot trigger
+ * a rollback. The period is the step's duration, clamped to these bounds.
+ */
 const WARM_UP_MS_MIN = 30_000;
 const WARM_UP_MS_MAX = 120_000;
 /**
- * The time within which all identities are expected to report in a new step. Until then, the first
- * reporter is not treated as the only identity.
+ * The time within which all callers are expected to send their first report after a rollout step
+ * begins. Until then, the number of caller identities from the previous step is assumed.
  */
 const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
-/** With at least this many identities, no single identity can trigger a rollback. */
+/**
+ * Number of reporting caller identities from which a rollback needs evidence from more than one of
+ * them.
+ */
 const MANY_IDENTITIES = 3;
 
 export type RolloutVerdict = 'healthy' | 'failing' | 'undecided';
@@ -69,9 +76,12 @@ export interface Evaluation {
    * verdict is `failing`.
    */
   readonly worse: readonly Metric[];
-  /** The number of identities that have reported or are still expected to. */
+  /**
+   * The number of caller identities that have reported on this rollout step, or are still expected
+   * to.
+   */
   readonly identities: number;
-  /** The number of identities whose own reports show that the new version is worse. */
+  /** The number of caller identities whose own reports suggest that the new version is worse. */
   readonly objecting: number;
   /** The number of responses of the new version that count towards the minimum sample size. */
   readonly responses: number;
@@ -95,7 +105,8 @@ export function evaluateStep(
   const pools = buildPools(samples, hasManyIdentities);
   const findProvenMetrics = (sample: Sample) =>
     METRICS.filter((item) => isProven(sample, item, isWarm));
-  // The more identities there are, the more likely one of them is unlucky (Bonferroni correction).
+  // Raise the significance threshold with the number of callers, because one of many is more likely
+  // to see bad results by chance (Bonferroni correction).
   const allowance = 2 * Math.log(Math.max(1, samples.length));
   const findSuspiciousMetrics = (sample: Sample, extra: number) =>
     METRICS.filter((item) => isSuspicious(sample, item, extra));
@@ -125,8 +136,8 @@ export function evaluateStep(
 }
 
 /**
- * Counts the responses of the new version. With many identities, the largest counts for no more
- * than all others together.
+ * Counts the new version's responses towards the minimum sample size. With three or more caller
+ * identities, the busiest one counts for no more than all others together.
  */
 function countResponses(samples: readonly Sample[], hasManyIdentities: boolean): number {
   const counts = samples.map(({ requests }) => requests);
@@ -135,31 +146,35 @@ function countResponses(samples: readonly Sample[], hasManyIdentities: boolean):
 }
 
 /**
- * Observed results of the new version, next to the values that the reference predicts. All fields
- * are additive.
+ * The call results observed for the new version, together with the values expected from the old
+ * version's results. All fields can be summed across callers.
  */
 interface Sample {
   readonly requests: number;
   readonly failures: number;
   readonly expectedFailures: number;
   readonly clientErrors: number;
-  /** The number of 4xx responses at which the limit is reached. */
+  /**
+   * The number of 4xx responses at which the new version exceeds the rollout's configured 4xx
+   * threshold.
+   */
   readonly clientErrorLimit: number;
   /**
-   * The 4xx responses that are explained by users moving from the old version (see
-   * `movedClientErrors`).
+   * The estimated number of 4xx responses caused by users who already got 4xx from the old version
+   * and were moved to the new one. They do not count against the new version.
    */
   readonly movedClientErrors: number;
   /**
-   * The number of requests at or above the latency limit. If they are more than half, the median
-   * has reached the limit.
+   * The number of requests to the new version that took at least the rollout's latency limit. If
+   * they are more than half of all requests, the median latency has reached the limit.
    */
   readonly slow: number;
-  /**
-   * The sample size of the reference. `referencePart` is this sample's portion of it if other
-   * samples share the reference.
-   */
+  /** The number of old-version requests that this sample is compared with. */
   readonly referenceRequests: number;
+  /**
+   * This sample's share of `referenceRequests` if several callers are compared with the same
+   * old-version results, so that summing samples does not count those requests twice.
+   */
   readonly referencePart: number;
 }
 
@@ -184,8 +199,8 @@ function buildSamples(
     const { counts } = reference;
     const { requests, failures, clientErrors } = report.new;
     const points = limits.clientErrorPoints;
-    // With only two identities, the user that moved to the new version may belong to the other
-    // identity.
+    // With only one or two caller identities, use the estimates of all of them, because a user who
+    // gets 4xx responses may reach the two versions through different callers.
     const sources = hasManyIdentities ? [movedErrors[i]!] : movedErrors;
     const certain = sum(sources.map((source) => source.certain));
     const possible = sum(sources.map((source) => source.possible));
@@ -198,7 +213,8 @@ function buildSamples(
         points === 'off'
           ? requests
           : (requests * (100 * reference.clientErrorShare + points)) / 100,
-      // An identity without requests to the old version may itself be the user that moved.
+      // If this caller sends no requests to the old version, it may be a single user who was moved
+      // to the new one, so excuse as many of its 4xx responses as possible.
       movedClientErrors:
         report.old.requests === 0 ? possible : Math.min(possible, certain + requests / 2),
       slow: countSlow(report.new, reference, limits),
@@ -209,11 +225,10 @@ function buildSamples(
 }
 
 /**
- * Estimates how many 4xx responses moved from the old version to the new one since the baseline. A
- * user sticks to one version, so a user who gets only 404s can account for most requests of a small
- * traffic share. Such responses are not evidence against the new version. `possible` includes what
- * sampling error can hide. It explains at most half of the requests, so a version that returns only
- * 404s is still detected.
+ * Estimates how many of the new version's 4xx responses come from users who already got 4xx from
+ * the old version, based on how far the old version's 4xx count has dropped. Users stick to one
+ * version, so one user who gets only 404s could otherwise make a small canary look broken.
+ * `certain` is the statistically significant drop, and `possible` adds the sampling error.
  */
 function movedClientErrors(old: CallSummary, before: CallSummary) {
   const share = clientErrorShare(before);
@@ -239,16 +254,17 @@ function countAtOrAbove({ steps, maxUs }: CallTimesRow, limitMs: number): number
   let count = 0;
   for (let i = 0; i < steps.length; i += 2) {
     const ms = i + 2 === steps.length ? maxUs / 1_000 : boundMs(steps[i]!);
-    // The baseline is stored in whole microseconds.
+    // Compare with a small tolerance, because the baseline latency behind the limit was rounded to
+    // whole microseconds.
     if (ms >= limitMs * 0.9999) count += steps[i + 1]!;
   }
   return count;
 }
 
 /**
- * Pools the samples, because an identity may have too few requests to show anything alone. With
- * many identities, there is one leave-one-out pool per identity, and no identity weighs more than
- * the second largest.
+ * Combines the callers' samples, because one caller may have too few requests for a significant
+ * result. With three or more caller identities, it returns one leave-one-out pool per caller, and
+ * no caller weighs more than the second largest.
  */
 function buildPools(samples: readonly Sample[], hasManyIdentities: boolean): readonly Sample[] {
   if (samples.length < 2) return [];
@@ -328,8 +344,9 @@ function failureEvidence(sample: Sample): number {
 }
 
 /**
- * Returns the statistical evidence that `count` exceeds `limit`, allowing for the sampling error of
- * the reference.
+ * Returns the G-test statistic for `count` (slow or 4xx responses) exceeding `limit`, or 0 if it
+ * does not. It allows for the sampling error in the old version's results, from which the limit is
+ * derived.
  */
 function excessEvidence(
   { requests, referenceRequests }: Sample,

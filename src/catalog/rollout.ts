@@ -1,9 +1,9 @@
 /**
- * The state machine of a progressive rollout: its steps, and the write that follows from each
- * verdict. The state is stored in the service's settings together with the traffic split, so any
- * process can resume driving the rollout. Setting a split manually ends it. Pure. Invariant: the
- * traffic share grows only after enough good responses at the previous share or, if no caller
- * reports, after a successful verification.
+ * The state machine of a canary rollout: it decides when to advance to the next traffic share,
+ * finish or roll back. The state is stored in the service's settings together with the traffic
+ * split, so any process can resume the rollout; setting a split manually ends it. Invariant: the
+ * new version's share grows only after enough good responses at the previous share or, if no caller
+ * reports results, after the `--verify` command succeeds. Pure.
  */
 import { OFF, ON, ROLLOUT_FIELD_NAMES, validateSettingsField } from '../codec/balancing-fields.js';
 import type { SplitReport } from '../model/call-stats.js';
@@ -129,8 +129,8 @@ export interface StepStatus extends Evaluation {
 }
 
 /**
- * Evaluates the current step for display. Only the process that drives the rollout knows the result
- * of `--verify`.
+ * Evaluates the current rollout step for display. A required `--verify` command is always shown as
+ * pending, because only the process that runs the rollout knows its result.
  */
 export function getStepStatus(
   rollout: Rollout,

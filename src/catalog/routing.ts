@@ -3,8 +3,8 @@
  * protocol, the SDK and the CLI call `route`, directly or through `effectiveInstances`, and only
  * format its result. Pure.
  *
- * The input is an instance list of one revision, with overrides applied. A suspect is in that list
- * only while the leader has decided to serve it (`suspects.ts`).
+ * The input is the instance list at one revision, with operator drains applied. It includes a
+ * timed-out instance only while the leader has decided to keep serving it (`suspects.ts`).
  */
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
@@ -17,8 +17,8 @@ const PERCENT = 100;
 /** The largest weight of an SRV record. */
 export const WEIGHT_MAX = 65_535;
 /**
- * Instances restored from a backup receive traffic until this percentage of the instances has
- * registered again.
+ * Instances restored from a backup may no longer exist. They receive traffic only until this
+ * percentage of the service's UP instances has registered again.
  */
 const RESTORED_UNTIL_PERCENT = 50;
 /** Maximum number of filters whose results are cached per revision of a service. */
@@ -36,8 +36,8 @@ export interface Routable
 
 export interface Route<T> {
   /**
-   * The instances that receive traffic, in the order of the input. Within one side of a split,
-   * either all have a positive weight or all have weight 0, which means equal shares.
+   * The instances that receive traffic, in the order of the input. Within each version of a traffic
+   * split, either all have a positive weight, or all have weight 0 and get equal shares.
    */
   readonly endpoints: readonly T[];
   /**
@@ -45,18 +45,22 @@ export interface Route<T> {
    * traffic.
    */
   readonly sides?: Readonly<Record<Side, readonly T[]>>;
-  /** The side that receives no traffic because the split is at 0% or 100%. */
+  /**
+   * The version (old or new) that receives no traffic because the traffic split is at 0% or 100%.
+   */
   readonly idle?: Side;
 }
 
 /**
- * Selects the endpoints of a service.
+ * Selects the instances of a service that receive traffic.
  *
- * 1. Only instances in state UP qualify: a starting, drained or failed one never does.
- * 2. A split at 0 % or 100 % selects one side, or the other if that side has no such instance.
- * 3. An instance with weight 0 is left out while another has a weight.
+ * 1. Only instances in state UP qualify.
+ * 2. A traffic split at 0 % or 100 % selects one version, or the other if that version has no UP
+ *    instance.
+ * 3. Instances with weight 0 are left out, unless all have weight 0.
  *
- * Apply a caller's filter first: a caller that asks for a version by its tag gets that version.
+ * Apply the caller's filter before this function, so that a caller that filters by a version's tag
+ * gets that version regardless of the split.
  */
 export function route<T extends Routable>(instances: readonly T[], split?: Split): Route<T> {
   const available = availableInstances(instances);
@@ -106,8 +110,8 @@ function hasWeight({ weight }: Routable): boolean {
 }
 
 /**
- * Returns the endpoints for one user. Under a split, these are the endpoints of the side that `key`
- * is assigned to.
+ * Returns the endpoints for the user identified by `key`. Under a traffic split, these are only the
+ * endpoints of the version (old or new) that the key hashes to.
  */
 export function endpointsForKey<T extends Routable>(
   instances: readonly T[],
@@ -122,20 +126,23 @@ export function endpointsForKey<T extends Routable>(
 
 export interface WeightFormat {
   /**
-   * The largest weight that a split may produce; default 65,535. Use `'none'` if the protocol
-   * carries no weights: the new version is then left out until its traffic share reaches its
-   * fraction of the endpoints.
+   * The largest weight that a traffic split may produce; default 65,535. Use `'none'` if the
+   * protocol has no weights. Clients then balance evenly, so the new version is omitted while that
+   * would give it more than its configured traffic share.
    */
   readonly maxWeight?: number | 'none';
-  /** If true, also lists the side of a split that receives no traffic, with weight 0. */
+  /**
+   * If true, the instances of a version that the traffic split gives no traffic are also listed,
+   * with weight 0.
+   */
   readonly includeIdle?: boolean;
 }
 
 /**
- * Returns the list that a caller without a routing rule of its own should see. In it, an instance
- * receives traffic exactly when `receivesTraffic` says so, in proportion to its weight. The side of
- * a split that receives no traffic is left out. Unchanged instances keep their identity, so that
- * their encodings can be cached.
+ * Returns the instance list with routing applied to its weights, for clients that only do weighted
+ * load balancing. Each UP instance should get traffic in proportion to its returned weight. A
+ * version that the traffic split gives no traffic is left out. Unchanged instances are returned as
+ * the same objects, so that their encodings can be cached.
  */
 export function effectiveInstances<T extends Routable>(
   instances: readonly T[],
@@ -163,15 +170,17 @@ export function effectiveInstances<T extends Routable>(
 }
 
 /**
- * Returns whether this instance can make `effectiveInstances` differ from its input even without a
- * split. Changes to a list without such instances can be forwarded unmodified.
+ * Returns whether routing may change this instance's weight even without a traffic split: it has
+ * weight 0 or was restored from a backup. If no instance needs routing, changes can be forwarded to
+ * subscribers unmodified.
  */
 export function needsRouting({ weight, restored }: Routable): boolean {
   return weight === 0 || restored === true;
 }
 
 /**
- * Returns whether an instance from `effectiveInstances` receives traffic. A served suspect does.
+ * Returns whether an instance from `effectiveInstances` receives traffic: it is UP and has a
+ * positive weight. This includes timed-out instances that are still being served.
  */
 export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'weight'>): boolean {
   return state === 'UP' && weight > 0;

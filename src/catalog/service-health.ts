@@ -5,7 +5,9 @@
  */
 import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/service-health.js';
 
-/** How long a departure affects the health of its service. */
+/**
+ * How long an instance's deregistration or timeout continues to affect the health of its service.
+ */
 export const DEPARTURE_WINDOW_MS = 15 * 60_000;
 /** A service's calls count as failing when more than this fraction of them fail. */
 const FAILING_SHARE = 0.05;
@@ -15,8 +17,9 @@ const FAILING_SHARE = 0.05;
  */
 const FAILING_CALLS_PER_SECOND_MIN = 0.5;
 /**
- * Minimum number of failed instances for `most_missing` if no expected count is set. One or two
- * failures are not "most" of a service.
+ * Minimum number of failed instances before a service without an expected instance count gets the
+ * health reason `most_missing`. It keeps one or two failures in a small service from being reported
+ * that way.
  */
 const MOST_MISSING_MIN = 3;
 
@@ -27,12 +30,17 @@ export interface CallWindow {
 }
 
 export interface HealthInput {
-  /** The number of UP instances, excluding suspects. */
+  /**
+   * The number of UP instances, excluding suspects (timed-out instances that are still being
+   * served).
+   */
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
-  /** The number of suspects that are being served. */
+  /**
+   * The number of instances that timed out but are still being served because they may be alive.
+   */
   readonly suspect: number;
   /** The expected number of UP instances, or 0 if not set. */
   readonly expected: number;
@@ -44,7 +52,8 @@ export interface HealthInput {
 }
 
 export function evaluateHealth(input: HealthInput): ServiceHealth {
-  // An expected count says how many instances are needed, so past losses are irrelevant.
+  // Ignore recently lost instances if the service has an expected instance count. Health then
+  // depends only on how many instances are UP now.
   const lost = input.expected > 0 ? 0 : input.lost;
   const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({ ...input, lost });
   const { requests, failures } = input.calls;

@@ -59,14 +59,15 @@ export class ServiceView {
     return this.#clusterEpoch;
   }
 
-  /** Records that the view contains all changes up to this revision. */
+  /** Records that the cached instance list is up to date as of this revision. */
   confirm(revision: number): void {
     this.#revision = Math.max(this.#revision, revision);
   }
 
   /**
-   * Replaces the view with a snapshot and returns the differences in revision order. An older
-   * snapshot of the same cluster epoch is ignored, because a direct read can be ahead of the watch.
+   * Replaces the cached instance list with a snapshot and returns the differences in revision
+   * order. A snapshot older than the cache (in the same cluster epoch) is ignored; this happens
+   * when a direct read was ahead of the watch.
    */
   replace(snapshot: SnapshotInfo & { readonly nodes: readonly TreeNode[] }): InstanceChange[] {
     const { revision, clusterEpoch = '' } = snapshot;
@@ -216,8 +217,8 @@ export class ServiceNodes {
 export class InstanceList {
   #byId: Map<string, Instance>;
   /**
-   * The most recently registered instance. It is valid while the map is in registration order,
-   * which is almost always.
+   * The most recently registered instance, used to check whether appending another keeps the map
+   * sorted. It is valid only while `#isInOrder` is true.
    */
   #newest: Instance | undefined;
   #isInOrder = false;

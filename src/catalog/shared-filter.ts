@@ -1,8 +1,8 @@
 /**
  * Server-side filtering of service watches, computed once for all subscribers with the same filter.
- * It keeps no per-subscriber state, so a watch can lag, restart or resume on another member. The
- * subscriber applies the final filter: a changed instance is always delivered, because it may have
- * matched before. Only instances that are created or deleted without matching are dropped.
+ * It drops only the create and delete events of instances that do not match. Change events are
+ * always delivered, because the instance may have matched before, and the subscriber filters them
+ * itself. No per-subscriber state is needed, so a watch can lag or resume on another member.
  */
 import { decodeInstance, SERVICES_ROOT } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
@@ -47,8 +47,9 @@ export class SharedFilter {
   #isRelevant(event: TreeEvent): boolean {
     if (event.type === 'created') return passesFilter(event, this.#filter);
     if (event.type !== 'deleted') return true;
-    // Ignore the state filter for deletions. An operator's deregistration also changes the state,
-    // and the subscriber has not seen that change.
+    // For a deletion, match only on zone and tags. When an operator deregisters an instance, the
+    // delete event shows a different state than the one the subscriber last saw, so a state filter
+    // could wrongly drop it.
     const { zone, tags } = this.#filter;
     return passesFilter(event, { zone, tags });
   }

@@ -9,7 +9,10 @@ import { parentPath } from '../model/path.js';
 interface SnapshotHeader {
   readonly revision: Revision;
   readonly resync: boolean;
-  /** True if the snapshot is a resync because the subscriber came from another cluster epoch. */
+  /**
+   * True if this snapshot was sent because the subscriber's last revision belongs to a different
+   * cluster epoch, as after a restore from backup.
+   */
   readonly isEpochChanged: boolean;
 }
 
@@ -23,13 +26,16 @@ export interface SnapshotPart extends SnapshotHeader {
 export interface ServiceSnapshot extends SnapshotHeader {
   /** The instance nodes in registration order. */
   readonly instances: readonly TreeNode[];
-  /** The watched node. For a single service, it holds the service's settings. */
+  /**
+   * The node at the watched path: the service's node with its settings, or `/services` when
+   * watching all services.
+   */
   readonly service: TreeNode | undefined;
   /** The service nodes, in a snapshot of all services. */
   readonly services: readonly TreeNode[];
   /**
-   * The latest revision at which a child of the watched node or of a service below it was created
-   * or deleted, or at which such a service node changed.
+   * The latest revision at which an instance or service in this snapshot was created or deleted. In
+   * a snapshot of all services, changes to service settings also count.
    */
   readonly childrenRevision: number;
 }

@@ -13,8 +13,8 @@ import {
 import { validateName } from '../model/path.js';
 
 /**
- * A forbidden port or tag name. Catalog readers in many languages copy these maps into plain
- * objects.
+ * A name that ports and tags may not have. Clients copy ports and tags into plain objects, where
+ * this key could cause prototype pollution.
  */
 const FORBIDDEN_KEY = '__proto__';
 
@@ -48,8 +48,8 @@ export function validateSpec(spec: InstanceSpec): string | undefined {
 }
 
 /**
- * The number of candidate ids. The second is derived from the server's own address and port, so
- * later ones are rarely needed.
+ * Number of generated instance ids to try when the earlier ones are already in use. The second is
+ * derived from the server's own address and port, so later ones are rarely needed.
  */
 const CANDIDATE_ID_COUNT = 5;
 
@@ -65,8 +65,8 @@ export function generateCandidateIds(
 ): readonly string[] {
   const addressId = `${address}-${port}${suffix}`;
   const ids = host === undefined ? [addressId] : [`${host}-${port}${suffix}`, addressId];
-  // Numbered fallbacks, in case another instance holds the address-based id because it has since
-  // moved or was given that id explicitly.
+  // Add numbered fallback ids. The address-based id can be in use by an instance that used to have
+  // this address, or that chose the id explicitly.
   for (let number = 2; ids.length < CANDIDATE_ID_COUNT; number++)
     ids.push(`${addressId}-${number}`);
   return ids;

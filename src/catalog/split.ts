@@ -41,16 +41,17 @@ export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: S
 }
 
 /**
- * Returns whether a user key falls into the new version's share. It uses a different hash than the
- * load balancers, because otherwise all users of one version would land on a few of its servers.
+ * Returns whether a traffic split assigns the user with this key to the new version. It uses a
+ * different hash than the consistent-hash load balancers; otherwise all users of one version would
+ * land on a few of its servers.
  */
 export function isAssignedToNewVersion({ seed, weight }: Split, key: string): boolean {
   return hash32(key, hash32(seed)) < (weight / PERCENT) * HASH_RANGE;
 }
 
 /**
- * Returns a key that identifies the current stage of a split, so that each call is attributed to
- * the stage in which it was made.
+ * Returns a key that identifies a traffic split at its current percentage. Call results are
+ * reported under this key, so that results from different rollout steps are not mixed.
  */
 export function getStageKey({ seed, weight }: Split): string {
   return `${seed}/${weight}`;

@@ -19,14 +19,18 @@ export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
 
 export interface SuspectPolicy {
   readonly split: Split | undefined;
-  /** The protection threshold in percent, or 0 for none. */
+  /**
+   * If fewer than this percentage of instances are healthy, all timed-out instances are served as
+   * well (like Envoy's panic threshold). 0 disables it.
+   */
   readonly minimumHealthy: number;
 }
 
 /**
- * Returns the suspects to serve. They are a last resort: without a healthy instance, those that
- * timed out in a burst are served. Below the protection threshold, all are. A drained or failed
- * suspect never is. `instances` is read only as far as the decision needs it.
+ * Returns the suspects (timed-out instances that may still be alive) that should still receive
+ * traffic. If the healthy share is below `minimumHealthy`, all are served. Otherwise, if no
+ * instance is healthy, those that timed out at about the same time are served, because that
+ * suggests a network partition. Suspects that are not UP are never served.
  */
 export function selectSuspects<S extends Suspect>(
   instances: Iterable<InstanceSummary>,
@@ -58,8 +62,9 @@ export function selectSuspects<S extends Suspect>(
 }
 
 /**
- * Counts the healthy instances on each side of the split. Without a split, all count as `old`.
- * Without a threshold, it stops after one per side.
+ * Counts the healthy instances of each version (old and new) of a traffic split. Without a split,
+ * all count as `old`. If `minimumHealthy` is 0, exact counts are not needed, so it stops once each
+ * version has one.
  */
 function countHealthy(
   instances: Iterable<InstanceSummary>,
@@ -75,8 +80,8 @@ function countHealthy(
 }
 
 /**
- * Returns the suspects that are part of a burst: at least `SUSPECT_BURST_MIN` timeouts within one
- * window.
+ * Returns the instances that timed out in a burst: at least `SUSPECT_BURST_MIN` of them within
+ * `SUSPECT_BURST_WINDOW_MS`.
  */
 function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
   const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);

@@ -1,7 +1,7 @@
 /**
- * Reads the cluster's status through one member, which forwards the requests to the others, so that
- * reaching one member is enough. Direct reachability from this machine is reported too, but decides
- * nothing, because the local network may be the broken part.
+ * Reads the cluster's status through one member, which forwards the requests to the others. It also
+ * reports whether each member is directly reachable from this machine, but for information only,
+ * because the local network may be at fault.
  */
 import type * as api from '../client/index.js';
 import { annotateSurvivors, mergeEvents } from '../format/cluster-events.js';
@@ -18,7 +18,10 @@ import { note } from './output.js';
 
 /** The timeout for a direct request to a member. */
 const MEMBER_TIMEOUT_MS = 1_500;
-/** The timeout for a forwarded request. The forwarding member gives half of it to the target. */
+/**
+ * The timeout for a request that one member forwards to another. The forwarding member waits for
+ * the target for half of this time.
+ */
 const FORWARDED_TIMEOUT_MS = 2_000;
 
 export async function readClusterStatus(
@@ -29,16 +32,16 @@ export async function readClusterStatus(
   const memberList = await client.members(options);
   const rows = await Promise.all(memberList.map((member) => inspectMember(client, member, first)));
   const statuses = rows.flatMap(({ view }) => view ?? []);
-  // Prefer a member with a quorum, since a partitioned one does not know about it. Among several,
-  // the highest term wins.
+  // Prefer the status of a member that has a quorum, since a partitioned member has stale
+  // information. If several have a quorum, use the one with the highest Raft term.
   const [reference = first] = [first, ...statuses]
     .filter(({ hasQuorum }) => hasQuorum)
     .sort((a, b) => b.term - a.term);
   const { leader } = reference;
   const reporterName = leader ?? reference.name;
   if (reporterName === first.name) return { reference, members: rows };
-  // The leader knows best which members follow it; others may be unable to reach a member that it
-  // can.
+  // Ask the leader for the member list, because it knows best which members follow it. A follower
+  // may be unable to reach a member that the leader can reach.
   const reportedMembers = await callMember(
     rows.find(({ member }) => member.name === reporterName)?.member,
     (callOptions) => client.members(callOptions),
@@ -202,7 +205,8 @@ async function surveyQuorum(client: api.Client) {
     /** The names of the responding members that have a quorum. */
     quorate: views.filter(({ hasQuorum }) => hasQuorum).map(({ name }) => name),
     /**
-     * Whether a majority reports no quorum. Otherwise the members that do not respond may have one.
+     * Whether the loss of quorum is certain, because a majority of voters report it. Otherwise the
+     * members that did not respond might still form a quorum.
      */
     isCertain:
       clusterStatus !== undefined &&
@@ -263,7 +267,10 @@ export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
   );
 }
 
-/** Counts the instances that are UP. Suspects are excluded, because their state is unknown. */
+/**
+ * Counts the instances that are UP. Suspects (timed-out instances that may still be alive) are not
+ * counted.
+ */
 export function countUp(instances: readonly api.Instance[]): number {
   return instances.filter(isHealthy).length;
 }

@@ -98,8 +98,8 @@ const CONNECTION_ERROR_CODES: ReadonlySet<string> = new Set([
  */
 export async function diagnose(command: Command, client: Client, error: unknown): Promise<unknown> {
   if (!isRollcallError(error)) return error;
-  // Skip the probes, which do not use TLS. The client's own error already describes the TLS
-  // failure.
+  // With TLS, do not probe the endpoints, because the probes use plain connections. The client's
+  // own error already describes any TLS failure.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {
     const refinedError = await refineWithMemberStatus(client, error);
     const { hint, exitCode } = resolveError(error);

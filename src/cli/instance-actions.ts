@@ -14,8 +14,8 @@ import { printText } from './output.js';
 import { describeInstanceName, type InstanceName } from './parse.js';
 
 /**
- * Requires a `--reason` except in a dry run, because other operators will see the override and need
- * to know why it exists.
+ * Requires a `--reason` except in a dry run, because other operators will see the drain or block
+ * and need to know why it exists.
  */
 export function checkReason({ reason, dryRun }: { reason?: string; dryRun?: true }): void {
   if (dryRun || (reason !== undefined && reason !== '')) return;
@@ -23,15 +23,16 @@ export function checkReason({ reason, dryRun }: { reason?: string; dryRun?: true
 }
 
 /**
- * Returns when an override expires, in milliseconds since the Unix epoch, or 0 if it lasts until it
- * is deleted.
+ * Returns when a drain or block of an instance expires, in Unix milliseconds, or 0 if it lasts
+ * until it is removed.
  */
 export function getOverrideExpiry(duration: number | 'forever' | undefined, now: number): number {
   return typeof duration === 'number' ? now + duration : 0;
 }
 
 /**
- * Throws, suggesting similar names, if any of the instances is neither registered nor remembered.
+ * Throws a "not found" error with similar names if any of the instances is unknown: not registered,
+ * not recently deregistered, and not drained or blocked.
  */
 export async function checkInstancesKnown(
   client: Client,

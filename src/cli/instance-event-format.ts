@@ -24,8 +24,9 @@ interface SnapshotInfo {
 }
 
 /**
- * Returns a suffix that explains why a snapshot is repeated. `previousEpoch` is the cluster epoch
- * of the previous snapshot.
+ * Returns a message suffix that explains why a watch received another full snapshot: it missed
+ * events, or it now reads from another cluster. `previousEpoch` identifies the cluster history of
+ * the previous snapshot.
  */
 export function describeResync(
   { resync, clusterEpoch }: SnapshotInfo,

@@ -40,9 +40,8 @@ export function toInstanceJson(instance: api.Instance) {
 }
 
 /**
- * Converts a watch event for JSON output, or returns undefined if it should not be printed. The
- * synthetic changes that the client computes during a resync are omitted. Scripts get only the
- * resync snapshot, so every other line corresponds to a change in the log.
+ * Converts a watch event for JSON output. Returns undefined for the joins, changes and leaves that
+ * the client infers after missing events, because scripts get a full snapshot in their place.
  */
 export function toWatchEventJson(event: api.InstanceEvent): object | undefined {
   const { revision } = event;

@@ -27,8 +27,8 @@ import { serviceNotFoundError } from './hints/not-found.js';
 export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | 'fields'>;
 
 /**
- * Reads a service's settings from a single member. `admin.service` would query all members to count
- * subscribers, and wait a second for one that hangs.
+ * Reads a service's settings from a single member. This avoids `admin.service`, which queries all
+ * members and is slow if one of them hangs.
  */
 export async function readSettings(client: Client, service: string): Promise<ServiceSettingsView> {
   return readSettingsView(await client.get(servicePath(service)));
@@ -143,9 +143,9 @@ export async function changeSplit(
 }
 
 /**
- * Returns an update that gives the version `TAG=VALUE` the given weight. The same version keeps its
- * seed, so its users stay on it as the weight changes. A new version gets a new seed, so that
- * different users receive it first.
+ * Returns an update that gives the version `TAG=VALUE` the given percentage of traffic. An existing
+ * split keeps the hash seed that assigns users to versions, so users stay on their version. A new
+ * version gets a new seed, so different users receive it first.
  */
 export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
   const separatorIndex = versionTag.indexOf('=');
@@ -156,9 +156,9 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
   return (snapshot, before) => {
     if (before?.tag === version.tag && before.value === version.value) return { ...before, weight };
     const split = { ...version, weight, seed: generateSeed() };
-    // Weight 0 is allowed without instances: operators set it before the first instance registers,
-    // which would otherwise get traffic immediately. A version that has only suspects needs a
-    // confirmation instead (`describeSuspectRisk`).
+    // A new version must have an instance that is UP, with two exceptions: weight 0, which
+    // operators set before the first instance registers, and a version whose instances have all
+    // timed out, which needs a confirmation instead (`describeSuspectRisk`).
     if (weight > 0 && countSuspectsIfNoneHealthy(snapshot, split, 'new') === 0)
       checkVersionIsUp(snapshot, split);
     if (before !== undefined) checkSplitCanEnd(snapshot, before, split);
@@ -186,8 +186,8 @@ export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split:
     const suggestions = findSimilarNames(versionTag, names);
     throw new Failure(`${message}${formatDidYouMean(suggestions)}`, hint);
   }
-  // The tag most likely names the next version, which is not running yet, so do not suggest the
-  // current version as a correction.
+  // Do not suggest a running version as a typo correction: the requested tag most likely names the
+  // next version, which has not started yet.
   const versionList =
     otherVersions.slice(0, LISTED_TAGS_MAX).join(', ') +
     (otherVersions.length > LISTED_TAGS_MAX ? ', …' : '');
@@ -196,8 +196,8 @@ export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split:
 }
 
 /**
- * Returns the number of suspects that could be served on one side of the split, or 0 if that side
- * has a healthy instance.
+ * Returns how many suspects (timed-out instances) would receive traffic in the old or new version
+ * of a split (`side`), or 0 if that version has a healthy instance.
  */
 function countSuspectsIfNoneHealthy(
   { instances, suspects }: ServiceSnapshot,
@@ -210,7 +210,10 @@ function countSuspectsIfNoneHealthy(
   return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
 }
 
-/** Describes the risk if `after` raises the share of a side that has only suspects. */
+/**
+ * Returns a warning if changing the traffic split sends more traffic to a version whose instances
+ * have all timed out.
+ */
 export function describeSuspectRisk(
   snapshot: ServiceSnapshot,
   before: Split | undefined,
@@ -219,7 +222,8 @@ export function describeSuspectRisk(
   if (after === undefined) return undefined;
   const isSame = before !== undefined && formatVersionTag(before) === formatVersionTag(after);
   for (const side of ['old', 'new'] as const) {
-    // A new split moves traffic to a side only if the other side has been receiving some.
+    // For a new split, one version gains traffic only if instances of the other version have been
+    // receiving some.
     const gainsTraffic = isSame
       ? getSidePercent(after, side) > getSidePercent(before, side)
       : getSidePercent(after, side) > 0 &&
@@ -246,8 +250,8 @@ export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
 }
 
 /**
- * Throws if ending the split would send traffic to instances that it currently keeps idle. `next`
- * is the split that replaces it, if any; the instances of that split's new version are exempt.
+ * Throws if ending the traffic split would send traffic to instances that currently get none.
+ * `nextSplit` is the split that replaces it, if any; the instances of its new version are exempt.
  */
 function checkSplitCanEnd(
   { service, instances }: ServiceSnapshot,
@@ -270,8 +274,8 @@ function checkSplitCanEnd(
   if (idleInstances.length === 0) return;
   const instancesText = `${count(idleInstances.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
   const message = `${instancesText} would receive traffic again: ${idleInstances.map(({ id }) => id).join(', ')}`;
-  // An operator who requests the next version may not know about the previous split, so describe
-  // it.
+  // When a new split is being started, also describe the existing one, which the operator may not
+  // know about.
   const currentState = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
   const fullMessage =
     next === undefined

@@ -1,6 +1,6 @@
 /**
- * Explains why the suspects of a service are or are not served, using the same rule as the leader.
- * All functions are pure.
+ * Explains why a service's suspects (timed-out instances that may still be alive) do or do not
+ * receive traffic, using the same rule as the leader. All functions are pure.
  */
 
 import { parseSplit } from '../catalog/split.js';
@@ -12,8 +12,9 @@ import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSnapshot } from './settings.js';
 
 /**
- * Returns the instances that callers see once the leader has applied `policy`. Ignores the leader's
- * temporary holds on suspects.
+ * Returns the instance list that callers would see under `policy`, which decides which timed-out
+ * instances still receive traffic. Timed-out instances that the leader lists only temporarily are
+ * left out.
  */
 export function getInstancesUnderPolicy(
   snapshot: ServiceSnapshot,
@@ -29,8 +30,8 @@ export function getInstancesUnderPolicy(
 }
 
 /**
- * Returns lines that explain what timed out, whether and why the suspect is served, and how long it
- * is retained.
+ * Returns lines that explain a suspect (a timed-out instance): what timed out, why it does or does
+ * not receive traffic, and how long it is kept.
  */
 export function describeSuspect(
   suspect: RememberedSuspect,

@@ -1,8 +1,8 @@
 /**
  * The `Client` implementation. It uses one logical connection for its own calls, watches and
- * discovery views, and one for each session and each kind of registration. All of them share the
- * same channels to the cluster. Closing the client deregisters its instances, closes its sessions
- * and ends every iterator, leaving nothing running.
+ * service discovery, and one for each session and each kind of registration. All of them share the
+ * same gRPC channels to the cluster. Closing the client deregisters its instances, closes its
+ * sessions and ends every iterator, leaving nothing running.
  */
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
@@ -80,7 +80,10 @@ const DEFAULT_SESSION: SessionConfig = {
   isLazy: true,
 };
 
-/** Number of distinct random seeds for subsetting. */
+/**
+ * Number of possible values of the random seed that determines which subset of a service's
+ * instances this client calls.
+ */
 const SUBSET_SEED_COUNT = 2 ** 32;
 
 export class RollcallClient extends TreeCalls implements api.Client {
@@ -94,9 +97,9 @@ export class RollcallClient extends TreeCalls implements api.Client {
   readonly #unconfirmedSessions = new UnconfirmedSessions();
   readonly #discoveries: OpenViewTracker;
   /**
-   * This client's subsetting seed. It is random because no name is reliably unique: processes can
-   * share a host, image or label. All views use the same seed, so they select the same subset of a
-   * service.
+   * Seed that determines which subset of a service's instances this client calls. It is random
+   * because processes can share a host, image or label. All `discover` calls of a client use the
+   * same seed, so they select the same subset.
    */
   #subsetSeed: number | undefined;
   readonly #callStats: CallStatsReporter;
@@ -185,7 +188,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return super.create(path, data, options);
   }
 
-  // ---- Sessions ----
 
   async session(options: api.SessionOptions = {}): Promise<api.Session> {
     checkOptions('session', options);
@@ -228,7 +230,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return createElection(this.#recipeDeps, path);
   }
 
-  // ---- Service catalog ----
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
     return readServices(this.#context, options);
@@ -295,7 +296,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return streamInstanceEvents({ time: this.#context.time, watch }, service, options);
   }
 
-  // ---- Values ----
 
   value(path: string): api.Value<string>;
   value<T>(path: string, options: api.ValueOptions<T>): api.Value<T>;
@@ -317,7 +317,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return new NodeValue(valueDeps, path, options);
   }
 
-  // ---- Members ----
 
   async status(options: api.MemberCallOptions = {}): Promise<api.MemberStatusView> {
     checkOptions('status', options);

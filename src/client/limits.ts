@@ -8,7 +8,7 @@ export const CLOCK_RATE_ERROR = 0.05;
  */
 export const SEMAPHORE_LIMIT_MAX = 1_000;
 /**
- * The shorter report delay that a caller uses when calls to the new version of a split service
- * fail, so that a rollout can be rolled back within seconds.
+ * Delay before reporting call statistics when calls to the new version of a traffic split fail. It
+ * is shorter than usual, so that a bad rollout can be rolled back within seconds.
  */
 export const EARLY_CALL_REPORT_MS = 1_000;

@@ -207,8 +207,8 @@ export class NodeValue<T> implements api.Value<T> {
   }
 
   /**
-   * Handles the confirming quorum read. If the node exists, the watch delivers it once it has
-   * caught up.
+   * Handles the quorum read that checks whether the node is really absent. If the node exists, the
+   * watch delivers it once its member has caught up.
    */
   #onRead(node: TreeNode | undefined): boolean {
     if (node === undefined && this.#isAbsenceUnconfirmed)

@@ -38,7 +38,10 @@ const CUSTOM_FIELD_PREFIX = 'x-';
  * below expected.
  */
 export const EXPECTED_FIELD = 'expected';
-/** How long a suspect is remembered, in milliseconds. 0 turns suspects off. */
+/**
+ * Name of the service setting for how long a timed-out instance (suspect) is remembered, in
+ * milliseconds. A value of 0 removes such instances immediately.
+ */
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
@@ -89,8 +92,8 @@ const BREAKER_RANGES = {
 } as const;
 
 /**
- * The ranges of the numeric settings by group, as in `ejection.maxPercent`. Settings in the group
- * `own` have no prefix.
+ * The default, minimum and maximum of each numeric setting, by group, as in `ejection.maxPercent`.
+ * Settings in the group `root` have no prefix.
  */
 export const SETTING_RANGES = {
   root: {
@@ -198,7 +201,10 @@ export function getExpectedCount(fields: Readonly<Record<string, string>>): numb
   return value !== undefined && isCount(value) ? Number(value) : 0;
 }
 
-/** Returns the default if the field is unset or malformed. */
+/**
+ * Returns how long the service remembers timed-out instances (`suspectTimeoutMs`), or the default
+ * if that field is unset or malformed.
+ */
 export function getSuspectTimeoutMs(fields: Readonly<Record<string, string>>): number {
   return (
     parseNumberInRange(fields[SUSPECT_TIMEOUT_FIELD] ?? '', SUSPECT_TIMEOUT_RANGE) ??

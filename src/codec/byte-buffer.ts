@@ -22,8 +22,8 @@ const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Up to this string length, encoding in a loop is faster than calling `TextEncoder`. */
 const SHORT_WRITE_TEXT_LENGTH = 32;
 /**
- * Up to this length, decoding in a loop is faster than calling `TextDecoder`. Longer concatenations
- * produce a rope string that V8 must flatten later.
+ * Maximum string length for which decoding in a loop is faster than calling `TextDecoder`. For
+ * longer strings, the loop's concatenations produce a rope string that V8 must flatten later.
  */
 const SHORT_READ_TEXT_LENGTH = 8;
 /** Up to this length, copying bytes in a loop is faster than `Uint8Array.set`. */
@@ -50,7 +50,10 @@ export class ByteWriter {
     return this.#bytes.subarray(start, this.#length);
   }
 
-  /** Resets the writer and keeps its buffer. Later writes overwrite the views returned earlier. */
+  /**
+   * Resets the writer and reuses its buffer. Later writes overwrite the byte slices that `finish`
+   * returned earlier.
+   */
   clear(): void {
     this.#length = 0;
   }
@@ -381,8 +384,8 @@ export function tryRead<T>(reader: ByteReader, read: (reader: ByteReader) => T):
 }
 
 /**
- * Compares two byte arrays from the end, where names usually differ. It is not constant-time, so do
- * not use it for secrets.
+ * Returns whether two byte arrays are equal. It compares from the last byte, because node names
+ * usually differ at the end. It is not constant-time, so do not use it for secrets.
  */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;

@@ -51,7 +51,10 @@ export interface BackupHeader {
   readonly clusterEpoch: ClusterEpoch;
   /** The name of the member that produced the backup. */
   readonly member: string;
-  /** When the backup was taken, in Unix milliseconds by that member's clock. */
+  /**
+   * Time at which the backup was taken, in Unix milliseconds by the clock of the member that
+   * produced it.
+   */
   readonly takenMs: number;
   readonly meta: CheckpointMeta;
 }

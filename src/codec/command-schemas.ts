@@ -37,8 +37,8 @@ const REJECTION_SCHEMA = structCodec<Omit<RejectedOutcome, 'type'>>(REJECTION_FI
 const { ACL, COUNT, FLAG, NAME, PATH, TEXT, VERSION } = field;
 const SERVICE = { ...NAME };
 /**
- * An already qualified path, for commands that the leader proposes itself. No namespace root is
- * added to it.
+ * Codec for a path that already includes its namespace prefix, so no prefix is added. It is used by
+ * the commands that the leader proposes itself.
  */
 const FULL_PATH = { ...PATH, validate: validateQualifiedPath };
 const FULL_SERVICE = { ...NAME, validate: validateQualifiedName };
@@ -67,8 +67,8 @@ type CommandSchemas = {
 };
 
 /**
- * Append only: the position of a command kind is its numeric code in the log, and its fields are
- * encoded in the listed order.
+ * The field schema of each command kind. Only append to this table: the position of a command kind
+ * is its numeric code in the log, and its fields are encoded in the listed order.
  */
 const COMMAND_SCHEMAS: CommandSchemas = {
   openSession: {

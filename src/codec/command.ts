@@ -46,9 +46,15 @@ import { IDENTITIES_MAX } from './limits.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 
-/** Flag in the command kind byte: the envelope ends with a namespace. */
+/**
+ * Bit in the command kind byte that is set if the envelope (the log entry's header) ends with a
+ * namespace name.
+ */
 const HAS_NAMESPACE_FLAG = 0x80;
-/** Flag in the command kind byte that encodes `Envelope.hidesSuspects`. */
+/**
+ * Bit in the command kind byte that encodes `Envelope.hidesSuspects`: the client must not see
+ * suspects (timed-out instances that may still be alive).
+ */
 const HIDES_SUSPECTS_FLAG = 0x40;
 const KIND_MASK = 0x3f;
 
@@ -77,7 +83,10 @@ export function getRequiredVersion(bytes: Uint8Array, start = 0): number {
   return isKnown ? version : Math.max(version, MAX_SUPPORTED_VERSION + 1);
 }
 
-/** Returns the cluster version in force from this command on, given the `version` before it. */
+/**
+ * Returns the cluster version after this command is applied: the new version for an upgrade
+ * command, otherwise the current `version`.
+ */
 export function getVersionAfter(body: CommandBody, version: number): number {
   return body.kind === 'raiseVersion' || body.kind === 'upgrade' ? body.version : version;
 }
@@ -152,7 +161,8 @@ function readEnvelope(reader: ByteReader): Envelope {
   const seq = reader.varint();
   const ackedSeq = reader.varint();
   const identities = readIdentities(reader);
-  // Use two object literals, because a spread would slow down every write from a ZooKeeper client.
+  // Build the envelope from one of two complete object literals. Adding `hidesSuspects` with a
+  // spread would slow down every write from a ZooKeeper client.
   const envelope: Envelope =
     (kindByte & HIDES_SUSPECTS_FLAG) === 0
       ? { kind, origin, session, epoch, seq, ackedSeq, identities }
@@ -241,8 +251,8 @@ const BODY_POOL_BYTES = 64 * 1024;
 let bodyPool = new ByteWriter(BODY_POOL_BYTES);
 
 /**
- * Encodes a command body into the shared pool. The caller may hold the bytes until they are in the
- * log; doing so also retains the rest of the pool buffer.
+ * Encodes a command body into a shared pooled buffer. The caller may keep the returned bytes until
+ * they are written to the log, but this keeps the whole pooled buffer in memory.
  */
 export function encodeBody(body: CommandBody): Uint8Array {
   if (bodyPool.length >= BODY_POOL_BYTES / 2) bodyPool = new ByteWriter(BODY_POOL_BYTES);

@@ -70,7 +70,10 @@ export function text(bytesMax = TEXT_BYTES_MAX): Field<string> {
 
 export const TEXT = text();
 
-/** The optional actor and reason. It must be the last field of its command. */
+/**
+ * Codec for optional audit information: who made a change and why. It must be the last field of its
+ * command.
+ */
 export const AUDIT_INFO: Field<ChangeAuthor | undefined> = {
   write: (writer, value) => writeAuditInfo(value, writer),
   read: readAuditInfo,

@@ -32,14 +32,15 @@ const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder();
 
 /**
- * The instance data stored in a node, including its suspect flags. Registering again rewrites the
- * data and thereby clears the flags.
+ * The instance data stored in a node, including the flags that mark it as suspect (timed out or
+ * restored from a backup, but possibly alive). Registering again rewrites the data, which clears
+ * the flags.
  */
 type StoredInstanceSpec = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
 
 /**
- * Returns the path of a service's node. The path includes the namespace root if the name does
- * (`model/namespace.ts`).
+ * Returns the path of a service's node. If the service name has a namespace prefix, the path starts
+ * with that namespace's root (`model/namespace.ts`).
  */
 export function servicePath(service: string): string {
   const root = extractNamespaceRoot(service);
@@ -104,27 +105,31 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
 }
 
 /**
- * How a suspect instance is marked in its JSON. Without a marker, it is marked as restored from a
- * backup.
+ * The marker added to the JSON of a suspect (a timed-out instance that may still be alive). If
+ * `markAsSuspect` gets no marker, it marks the instance as restored from a backup.
  */
 export type SuspectMarker =
-  /** The instance is a listed suspect because its session or its probe timed out. */
+  /**
+   * The instance's session or health probe timed out, but discovery still lists it because it may
+   * be alive.
+   */
   | { readonly source: 'session' | 'probe' }
   /**
-   * A probe timed out, and the suspect is not served. `timedOut` is added to the JSON, so that a
-   * later failed probe changes the node and thereby ends the suspect.
+   * The instance's health probe timed out, and discovery does not serve it. `timedOut` is added to
+   * its JSON, so that a later failed probe still changes the node, which ends the instance's
+   * suspect status.
    */
   | { readonly state: 'DOWN' };
 
 /**
- * Returns the instance data with the suspect marker added. Returns undefined if the data is not an
- * instance, or would exceed the node size limit.
+ * Returns the instance JSON marked as suspect (timed out or restored, but possibly alive). Returns
+ * undefined if the data is not an instance, or would exceed the node size limit.
  */
 export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Array | undefined {
   if (decodeHostPort(data) === undefined) return undefined;
   const json = parseObject(data)!;
-  // Curator reads only `enabled`, which is cleared here, so store the state that was derived from
-  // it explicitly.
+  // Set `enabled` to false, because Curator clients read only that field. Also store `state`
+  // explicitly, because it could otherwise be derived from the changed `enabled`.
   const disabled = { state: parseState(json.state, json.enabled), enabled: false };
   const markerFields =
     marker === undefined
@@ -201,8 +206,8 @@ function getEffectiveState(spec: InstanceSpec): InstanceState {
 const ZERO_WEIGHT_OR_RESTORED = /"(?:weight"\s*:\s*-?0|suspect"\s*:\s*true)/;
 
 /**
- * Returns false if the data contains neither weight 0 nor a restored instance. This pre-check is
- * far cheaper than decoding.
+ * Returns whether the instance JSON may have weight 0 or be restored from a backup, the two cases
+ * that need routing rules applied. This text search is far cheaper than decoding.
  */
 export function mayNeedRouting(data: Uint8Array): boolean {
   return ZERO_WEIGHT_OR_RESTORED.test(UTF8_DECODER.decode(data));

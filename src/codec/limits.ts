@@ -12,9 +12,13 @@ export const IDENTITIES_MAX = 16;
 export const RULE_TEXTS_MAX = 256;
 /** Maximum JSON size of a service's settings, which are sent to every subscriber on each change. */
 export const SETTINGS_BYTES_MAX = 64 * 1024;
-/** Maximum length of the actor name of a value. It is stored with every node. */
+/**
+ * Maximum length of the name that records who wrote a node's value. It is kept short because it is
+ * stored with every node.
+ */
 export const AUTHOR_CHARACTERS_MAX = 128;
 /**
- * Maximum length of the text of a membership response, which names each member a few times at most.
+ * Maximum size of the message text in the response to a cluster membership request. The text names
+ * each member only a few times.
  */
 export const MEMBERSHIP_TEXT_BYTES_MAX = 4096;

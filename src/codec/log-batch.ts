@@ -133,8 +133,8 @@ function writeConfiguration(configuration: Configuration, writer: ByteWriter): v
 }
 
 /**
- * Reads a configuration and rejects duplicate ids, because a member is exactly one voter or
- * learner. A future format starts with a number above any member count, which encodes its cluster
+ * Reads a Raft membership configuration and rejects duplicate member ids. A configuration in a
+ * newer format is kept undecoded: in place of the voter count it has `MEMBERS_MAX` plus its cluster
  * version, followed by one opaque block.
  */
 function readConfiguration(reader: ByteReader): Configuration {

@@ -18,7 +18,8 @@ import { structCodec } from './struct.js';
 /** Upper bound on the UTF-8 bytes per UTF-16 code unit. */
 const CHARACTER_BYTES = 4;
 /**
- * Type code that introduces the actor of a member action. The action's own code follows the actor.
+ * Type code of a request that acts on one member. It is followed by the audit information (who
+ * asked and why), and then by the code of the specific action.
  */
 const ACTOR_PREFIX_CODE = 253;
 const PEER_TEXT = text(PEER_TEXT_BYTES_MAX);
@@ -36,8 +37,8 @@ type RequestFields<Action> = Omit<
 >;
 
 /**
- * The requests that are not actions on a member, with their type codes. These codes are higher than
- * those of all member actions.
+ * The membership requests that do not act on an existing member (join, voters, upgrade), each with
+ * its type code and codec. These codes are higher than those of all member actions.
  */
 const SPECIAL_REQUESTS = [
   ['join', 255, structCodec<RequestFields<'join'>>({ member: MEMBER, by: ACTOR })],

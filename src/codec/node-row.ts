@@ -22,7 +22,10 @@ export interface NodeRow {
   readonly path: string;
   /** The node's stat. `childCount` is derived rather than stored, so it is 0 here. */
   readonly stat: NodeStat;
-  /** The author of the node's data. Undefined if no value history is recorded for the node. */
+  /**
+   * Who last wrote the node's data, and why. Undefined if the cluster keeps no history of previous
+   * values for this node.
+   */
   readonly author: ChangeAuthor | undefined;
   readonly acl: readonly AclEntry[];
   readonly data: Uint8Array;
@@ -43,7 +46,10 @@ const NULL_DATA_FLAG = 0x80;
 /** Byte offset of the author block in a row. The stat fields follow it. */
 const AUTHOR_OFFSET = 2;
 
-/** The number of varint stat fields in a row, from `createRevision` to `incarnation`. */
+/**
+ * Number of node metadata (stat) fields that a row stores as varints, from `createRevision` to
+ * `incarnation`.
+ */
 const STAT_FIELD_COUNT = 13;
 
 /** The stat fields that can be read individually, by their position in the row. */
@@ -83,7 +89,10 @@ export function writeNodeHeader(
   writer.varint(stat.dataLength);
 }
 
-/** A mutable `NodeStat` that belongs exclusively to the caller. */
+/**
+ * A mutable copy of a node's metadata (`NodeStat`). It is not shared, so the code that receives it
+ * may modify it.
+ */
 export type MutableNodeStat = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
 
 /** Reads the node kind and the null data flag. */
@@ -131,8 +140,8 @@ export interface NodeSummary {
 }
 
 /**
- * Reads the summary of a row that stays in encoded form. It accepts and rejects the same rows as
- * `readNodeRow`, at half the cost.
+ * Reads a node's path, kind, owner, ACL and data length from its row, without decoding the rest. It
+ * accepts and rejects the same rows as `readNodeRow`, at half the cost.
  */
 export function readNodeSummary(key: ByteReader, value: ByteReader): NodeSummary {
   const path = readPath(key);
@@ -140,7 +149,8 @@ export function readNodeSummary(key: ByteReader, value: ByteReader): NodeSummary
 }
 
 /**
- * Reads the summary from a row's value alone. The reader must be positioned after the format byte.
+ * Reads a node's kind, owner, ACL and data length from the value part of its row. The reader must
+ * be positioned after the format byte.
  */
 export function readValueSummary(value: ByteReader): Omit<NodeSummary, 'path'> {
   const [kind, isNull] = readKind(value);
@@ -151,7 +161,7 @@ export function readValueSummary(value: ByteReader): Omit<NodeSummary, 'path'> {
   const acl = readAcl(value);
   const dataLength = value.varint();
   if (dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
-  // Skipping fails on a truncated row, just as reading the data would.
+  // Skip the node's data. `skip` checks bounds, so a truncated row is still rejected.
   value.skip(dataLength);
   return { kind, owner, acl, dataLength };
 }
@@ -223,8 +233,8 @@ export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
 }
 
 /**
- * Returns whether the same actor wrote the node's data, ignoring the reason. It runs on every
- * write, so it does not allocate.
+ * Returns whether the node row at `start` was written by the same user as the encoded `author`,
+ * ignoring the stated reason for the change. It runs on every write, so it does not allocate.
  */
 export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array): boolean {
   let offset = start + AUTHOR_OFFSET + (bytes[start + AUTHOR_OFFSET]! < 0x80 ? 1 : 2);

@@ -37,10 +37,15 @@ const OPERATION_KINDS: readonly TransactOperation['kind'][] = [
 /** The node kinds, encoded by index. Append only. */
 export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];
 
-/** An impossible data length that encodes null data. */
+/**
+ * Sentinel length that marks a node's data as null rather than empty. No real data can be this
+ * long.
+ */
 const NULL_LENGTH = 2 ** 32;
 
-/** Bit flags that indicate which conditions a guard sets. */
+/**
+ * Bit flags that indicate which conditions a transaction guard (a precondition on a node) checks.
+ */
 const GUARD_EXISTS = 1;
 const GUARD_EXISTS_VALUE = 2;
 const GUARD_VERSION = 4;

@@ -1,6 +1,7 @@
 /**
- * Codec for command outcomes and node stats. The encoding is compact because each session's stored
- * outcomes are part of its checkpoint row. Decoding never throws, even on malicious input.
+ * Codec for command results (outcomes) and node metadata (stats). The encoding is compact because
+ * checkpoints store each session's recent results to deduplicate retries. Decoding never throws,
+ * even on malicious input.
  */
 import { asRevision, asSessionId } from '../model/ids.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../model/limits.js';

@@ -1,8 +1,7 @@
 /**
- * Codec for the messages between members. A payload is a sequence of self-delimiting messages, so
- * payloads can be concatenated without decoding. Decoding never throws, even on malicious input:
- * anything that is not exactly a sequence of messages yields `undefined`. The entry bytes of
- * decoded appends and forwards are views of the input.
+ * Codec for the messages between cluster members. A payload is a sequence of self-delimiting
+ * messages, so payloads can be concatenated without decoding. Decoding never throws: a malformed
+ * payload yields `undefined`. The log entries in a decoded message share memory with the input.
  */
 
 import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
@@ -50,7 +49,10 @@ export function encodeHello(hello: PeerHello): Uint8Array {
   return writer.finish();
 }
 
-/** Decodes a peer hello. Trailing bytes are skipped, because later versions may append fields. */
+/**
+ * Decodes the handshake (hello) message of a peer connection. Trailing bytes are skipped, because
+ * later versions may append fields.
+ */
 export function decodeHello(bytes: Uint8Array): PeerHello | undefined {
   return decodeWith(bytes, readHello);
 }
@@ -307,7 +309,10 @@ export function estimateBytes(message: PeerMessage): number {
   }
 }
 
-/** All messages of a payload, or `undefined` when it is not exactly a sequence of messages. */
+/**
+ * Decodes all peer messages in a payload. Returns `undefined` if a message is malformed or bytes
+ * are left over.
+ */
 export function decodePeerMessages(bytes: Uint8Array): PeerMessage[] | undefined {
   return decodeWith(bytes, (reader) => {
     const messages: PeerMessage[] = [];

@@ -1,7 +1,8 @@
 /**
- * Codecs for the checkpoint rows that the cluster stores besides the tree: overrides, quotas,
- * departures, audit entries, access rules and suspects. Each key starts with the table's byte.
- * Numbers in keys are big-endian, so that rows sort in creation order.
+ * Codecs for the checkpoint rows of the state machine's auxiliary tables: operator overrides,
+ * quotas, departures (deregistration records), audit entries, access rules and suspects (timed-out
+ * instances). Each key starts with a table id byte. Numbers in keys are big-endian, so that rows
+ * sort in creation order.
  */
 import { type NamedRule, RULE_KINDS } from '../model/access.js';
 import {
@@ -54,7 +55,10 @@ export interface QuotaRow {
 
 export interface DepartureRow extends Departure {
   readonly table: 'departure';
-  /** The index of this departure among the departures of its revision. */
+  /**
+   * Zero-based position of this record among the instances that were deregistered at the same
+   * revision.
+   */
   readonly ordinal: number;
 }
 
@@ -66,21 +70,28 @@ export interface RuleRow extends NamedRule {
   readonly table: 'rule';
 }
 
-/** An instance that timed out (`state/suspects.ts`). */
+/**
+ * The checkpoint row of a suspect: an instance that timed out but may still be alive
+ * (`state/suspects.ts`).
+ */
 export interface SuspectRow {
   readonly table: 'suspect';
   readonly path: string;
   /** Whether the instance's session or a health probe timed out. */
   readonly source: 'session' | 'probe';
-  /** The revision and the leader's timestamp of the timeout. */
+  /** The revision at which the instance's timeout was recorded. */
   readonly revision: Revision;
+  /** The time at which the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly time: number;
-  /** The duration of the timeout that expired, in milliseconds. */
+  /**
+   * The length of the session or health probe timeout that the instance exceeded, in milliseconds.
+   */
   readonly timeoutMs: number;
   /** The revision at which the instance was last registered. */
   readonly claimRevision: Revision;
-  /** The node's data before the timeout. `acl` is its ACL at that time. */
+  /** The data of the instance's node before the instance timed out. */
   readonly data: Uint8Array;
+  /** The ACL of the instance's node before the instance timed out. */
   readonly acl: readonly AclEntry[];
   /** The identities of the session that owned the instance. */
   readonly identities: readonly string[];
@@ -88,7 +99,10 @@ export interface SuspectRow {
 
 export type RecordRow = OverrideRow | QuotaRow | DepartureRow | AuditRow | RuleRow | SuspectRow;
 
-/** The departure reasons, encoded by index. Append only. */
+/**
+ * The reasons why an instance left the catalog. A reason is encoded by its index, so only append to
+ * this list.
+ */
 const REASONS: readonly DepartureReason[] = [
   'closed',
   'disconnected',

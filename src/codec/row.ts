@@ -50,7 +50,10 @@ const VALUE_HISTORY_TABLE = 10;
 
 const SECRET_HASH_BYTES = 32;
 
-/** An encoded row. The receiver may retain both the key and the value. */
+/**
+ * An encoded checkpoint row. Its key and value buffers are not reused, so they can be kept without
+ * copying.
+ */
 export interface Row {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -65,8 +68,8 @@ export interface StoredOutcome {
 }
 
 /**
- * A session with its deduplication window. The outcomes in the window have consecutive sequence
- * numbers that end at `lastSeq`.
+ * The checkpoint row of a client session. It includes the deduplication window: the results of the
+ * session's latest requests, whose consecutive sequence numbers end at `lastSeq`.
  */
 export interface SessionRow {
   readonly table: 'session';
@@ -80,15 +83,15 @@ export interface SessionRow {
   readonly lastRevision: Revision;
   readonly label: string;
   readonly openedTime: number;
-  /** The quota key of the client that opened the session. */
+  /** Identifies the client that opened the session, for enforcing per-client quotas. */
   readonly quotaKey: string;
-  /** The member that the session last attached to. */
+  /** The cluster member through which the session's client last connected. */
   readonly member: MemberId;
   /** The session's namespace. Empty for the default namespace. */
   readonly namespace: string;
   /**
-   * The identities with which the session was last attached or last created something. Empty if
-   * none were recorded.
+   * The client's authenticated identities, as recorded when it last connected to the session or
+   * created a node in it. Empty if none were recorded.
    */
   readonly identities: readonly string[];
   readonly window: readonly StoredOutcome[];
@@ -105,15 +108,18 @@ export interface OriginRow {
 export interface VersionRow {
   readonly table: 'version';
   readonly version: number;
-  /** If true, the next version is enabled without an operator request. */
+  /**
+   * If true, the cluster upgrades to the next cluster version automatically, without an operator
+   * request.
+   */
   readonly isAuto: boolean;
 }
 
 export type StateRow = NodeRow | SessionRow | OriginRow | VersionRow | ValueHistoryRow | RecordRow;
 
 /**
- * Table ids of the record tables. Quotas sort before nodes, so that usage can be counted while the
- * nodes load.
+ * Table ids (the first byte of a row's key) of the auxiliary tables. Quotas sort before nodes, so
+ * that quota usage can be counted while the nodes load.
  */
 const RECORD_TABLES = {
   override: 4,
@@ -162,7 +168,10 @@ export function writeValueHistoryKey(metadata: ValueHistoryMetadata, writer: Byt
   writeBigEndian(metadata.ordinal, writer);
 }
 
-/** Writes the value of a value history row, except for the embedded node row. */
+/**
+ * Writes the metadata of a row that stores a node's previous value. The caller appends the encoded
+ * old node after it.
+ */
 export function writeValueHistoryHeader(metadata: ValueHistoryMetadata, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
   writer.text(metadata.path);
@@ -219,7 +228,10 @@ export function isSessionRow({ key }: Pick<Row, 'key'>): boolean {
   return key[0] === SESSION_TABLE;
 }
 
-/** Decodes the summary of a node row. Returns undefined exactly when `decodeRow` does. */
+/**
+ * Decodes only the path, kind, owner, ACL and data length of a node row. Returns undefined for the
+ * same malformed rows as `decodeRow`.
+ */
 export function decodeNodeSummary(row: Row): NodeSummary | undefined {
   return decodeExactly(row, (key, value) => {
     key.u8();
@@ -246,8 +258,8 @@ function decodeExactly<T>(
 }
 
 /**
- * Checks the format byte. A row whose format changes in a later cluster version starts with that
- * version instead.
+ * Throws `DecodeError` unless the row's value starts with `ROW_FORMAT`. That first byte is the
+ * cluster version that introduced the row's format.
  */
 function expectFormat(value: ByteReader): void {
   if (value.u8() !== ROW_FORMAT) value.fail('unknown row format');
@@ -278,8 +290,8 @@ function readRow(key: ByteReader, value: ByteReader): StateRow {
 }
 
 /**
- * Writes a session row without its deduplication window, whose outcomes are added to the digest
- * individually.
+ * Writes a session row without its stored request results (the deduplication window), which are
+ * hashed into the state digest separately.
  */
 export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
@@ -348,7 +360,10 @@ export interface ValueHistoryMetadata {
   readonly path: string;
   /** The revision at which the value was overwritten or deleted. */
   readonly revision: Revision;
-  /** The index among the values that were replaced at the same revision. */
+  /**
+   * Zero-based position of this old value among all node values that were replaced at the same
+   * revision.
+   */
   readonly ordinal: number;
   /** When the value was replaced, in Unix milliseconds by the leader's clock. */
   readonly time: number;

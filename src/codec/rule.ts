@@ -46,8 +46,8 @@ const HAS_TTL = 2;
 const HAS_RESET = 4;
 
 /**
- * Codec for token rules. A flags byte marks the optional fields that follow, so a token without a
- * TTL keeps its original encoding.
+ * Codec for the access rule that defines an API token. A flags byte marks which optional fields
+ * follow, so tokens stored before those fields were added still decode.
  */
 const TOKEN: Field<TokenRule> = {
   write: (writer, token) => {
@@ -87,7 +87,10 @@ export const RULE: Field<Rule> = {
   validate: validateRule,
 };
 
-/** The name of a rule. It is validated according to the kind of the rule in the same command. */
+/**
+ * Codec for the name of an access rule. The valid names depend on the kind of rule (role, token,
+ * issuer and so on) that the command sets.
+ */
 export const RULE_NAME: Field<string> = {
   ...TEXT,
   validate: (name, _, { rule }: { readonly rule: Rule }) => validateRuleName(rule.kind, name),

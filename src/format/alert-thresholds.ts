@@ -8,11 +8,11 @@ export interface LatencyStats {
   readonly p99Ms: number;
 }
 
-/** The p99 latency must exceed one second; anything less is not worth an alert. */
+/** A service is reported as slow only if its p99 latency exceeds this many milliseconds. */
 export const SLOW_MS = 1_000;
 /**
- * The p99 latency must also exceed its baseline by this factor, so that a service that is always
- * slow is not reported.
+ * A service is reported as slow only if its p99 latency exceeds its usual p99 by this factor, so
+ * that a service that is always slow is not reported.
  */
 export const SLOW_BASELINE_FACTOR = 3;
 export const SLOW_MIN_REQUEST_RATE = 2;

@@ -1,7 +1,7 @@
 /**
- * Merges the recent events of all members into one timeline, and formats them. All members apply
- * the same changes and so report the same bulk changes, but a member that started in the middle of
- * one has seen only the rest. Has no side effects.
+ * Merges the recent events of all members into one timeline, and formats them. Every member reports
+ * the same bulk changes (many instances joining or leaving at once), so duplicates are removed. Has
+ * no side effects.
  */
 import type {
   AttributeName,
@@ -41,16 +41,16 @@ export interface MergedLogEvent extends LogLineEvent {
 }
 
 /**
- * A bulk change with, where known, the number of instances that share each common attribute and
- * stayed registered.
+ * An event in which many instances joined or left at once. `survivorAttributes` counts the
+ * instances with the same zone, host or version that stayed registered, where known.
  */
 export interface AnnotatedBulkChange extends BulkChangeEvent {
   readonly survivorAttributes?: readonly CommonAttribute[];
 }
 
 /**
- * A leader change. `members` lists the members that lost contact with the leader, if the leader
- * itself noticed nothing.
+ * A leader change event. If the leader itself saw no interruption, `members` lists the members that
+ * lost contact with it.
  */
 export interface AnnotatedLeaderEvent extends LeaderEvent {
   readonly members?: readonly string[];
@@ -90,8 +90,8 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
 }
 
 /**
- * Log lines closer together than this are merged. Members repeat the log line for an ongoing
- * rejection once a minute.
+ * Identical log lines within this interval are merged into one event. It exceeds one minute, the
+ * interval at which members repeat the log line for an ongoing problem.
  */
 const LOG_MERGE_WINDOW_MS = 90_000;
 
@@ -118,8 +118,9 @@ function mergeLogEvents(members: readonly MemberEvents[]): MergedLogEvent[] {
 }
 
 /**
- * Deduplicates the bulk changes that members report. Among overlapping ones it keeps the largest,
- * which was observed in full.
+ * Deduplicates bulk changes (many instances joining or leaving at once) that several members
+ * report. Of overlapping reports it keeps the largest, since a member that started midway saw only
+ * a part.
  */
 export function mergeBulkChanges(members: readonly MemberEvents[]): BulkChangeEvent[] {
   const distinct: { readonly bulkChange: BulkChangeEvent; readonly member: string }[] = [];
@@ -145,8 +146,8 @@ function isSameBulkChange(
 }
 
 /**
- * Observations of one term within this window are the same leader change. Members notice a new
- * leader within a heartbeat, but their clocks may differ by more.
+ * Reports of a new leader in the same Raft term within this window count as one leader change. The
+ * window allows for clock skew between members.
  */
 const SAME_CHANGE_WINDOW_MS = 5_000;
 
@@ -209,8 +210,8 @@ function isSameChange(a: LeaderEvent, b: LeaderEvent): boolean {
 }
 
 /**
- * Returns whether an observation is a new leader change. A leader that was paused or unreachable
- * returns in the same term, which counts as one.
+ * Returns whether a member's report describes a leader change that is not yet in `changes`. A
+ * leader that returns in the same term after a pause or partition also counts as a change.
  */
 function isNewChange(
   { event, isInitial }: LeaderObservation,
@@ -223,8 +224,9 @@ function isNewChange(
 }
 
 /**
- * Merges two observations of one change. The leaderless period starts when the first member lost
- * the leader and ends when the first found it; a member that was paused noticed only afterwards.
+ * Merges two members' reports of the same leader change. The leaderless period runs from the
+ * earliest loss of the leader to the earliest discovery of the new one, since a paused member
+ * notices late.
  */
 function mergeObservations(a: LeaderObservation, b: LeaderObservation): LeaderObservation {
   const time = Math.min(a.event.time, b.event.time);
@@ -237,8 +239,8 @@ function mergeObservations(a: LeaderObservation, b: LeaderObservation): LeaderOb
 }
 
 /**
- * Adds the names of the members that lost the leader, if the leader saw no change itself. An
- * elected member always notices its election, so in that case the leader was paused or those
+ * Adds to a leader event the names of the members that lost contact with the leader, if the leader
+ * itself saw no interruption. That means no election took place: the leader was paused, or those
  * members were partitioned.
  */
 function annotateLeaderEvent(
@@ -262,7 +264,8 @@ function isLeader(event: ClusterEvent): event is LeaderEvent {
 }
 
 /**
- * An attribute shared by at least this percentage of the instances is unlikely to be a coincidence.
+ * The minimum percentage of the instances in an event that must share a zone, host or version for
+ * that attribute to be reported as common to them.
  */
 const COMMON_PERCENT = 80;
 
@@ -393,7 +396,7 @@ function formatBreakdown(shares: readonly CommonAttribute[], sample: number): st
  */
 export type ReadInstances = (service: string) => Promise<readonly Instance[]>;
 
-/** Getters for the common attributes that can be read from an instance itself. */
+/** Functions that read an instance's zone, host and version, by attribute name. */
 const ATTRIBUTE_GETTERS = {
   zone: ({ zone }: Instance) => zone,
   host: ({ address }: Instance) => address,
@@ -406,9 +409,9 @@ const ATTRIBUTE_GETTERS = {
 const DEPARTURE_TYPES = new Set(['lost', 'left']);
 
 /**
- * Adds to each bulk departure how many instances with the same attributes stayed, where that can be
- * determined. This shows whether an attribute explains the departure: zone b does if no instance of
- * zone b stayed, and version 4 does not if a hundred others stayed. Each service is read once.
+ * For each event in which many instances left at once, adds how many instances with the same zone,
+ * host or version stayed registered. This points to the cause: if no instance in zone b stayed, the
+ * zone probably failed. Each service is read once.
  */
 export async function annotateSurvivors(
   readInstances: ReadInstances,

@@ -9,8 +9,8 @@ import { describeFailureTolerance, quorumSize } from '../model/membership.js';
 import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
 
 /**
- * The result of contacting a member from this machine. It may say more about the local network than
- * about the member.
+ * The result of contacting a member from this machine. A failure may be caused by the local network
+ * rather than by the member.
  */
 export type Reachability = 'yes' | 'rejected' | 'no response' | 'another cluster';
 
@@ -78,8 +78,8 @@ export function isAbsent({ member, view }: MemberView): boolean {
 const DISK_OK = 'ok';
 
 /**
- * Returns whether a member's disk is healthy. An absent member passes, because it is already
- * flagged as absent.
+ * Returns whether a member's disk is healthy. Returns true for an unreachable member, which is
+ * reported separately.
  */
 export function isDiskHealthy(row: MemberView): boolean {
   const { disk } = row.view ?? row.member;
@@ -102,8 +102,8 @@ export function getApplyLag(
 }
 
 /**
- * Formats a member's lag. It is "all" for a member that has applied nothing, because revisions need
- * not start at 1.
+ * Formats the number of entries that a member has yet to apply. Returns "all" if it has applied
+ * none, since the log need not start at index 1 and the difference would mislead.
  */
 export function describeLag(row: MemberView, memberViews: readonly MemberView[]): string {
   const behind = getApplyLag(row, memberViews);
@@ -117,8 +117,8 @@ const countFollowing = (reference: ReferenceStatus, memberViews: readonly Member
   memberViews.filter((row) => isFollowingLeader(row, reference)).length;
 
 /**
- * Returns whether a quorum has just confirmed the leader although fewer voters reported following
- * it, because some responded too slowly.
+ * Returns whether the cluster has a quorum even though fewer than a quorum of voters reported
+ * following the leader. This happens when some voters answer the status request too slowly.
  */
 export function isQuorumUnderreported(
   reference: ReferenceStatus,
@@ -140,8 +140,9 @@ export function describeFollowing(
 }
 
 /**
- * Returns whether so many voters report no quorum that none can exist. Otherwise the members that
- * did not respond may have one.
+ * Returns whether the cluster has certainly lost its quorum, which is the case when a majority of
+ * voters report having none. With fewer such reports, the voters that did not respond might still
+ * form a quorum.
  */
 export function isWithoutQuorum(
   reference: ReferenceStatus,
@@ -207,7 +208,8 @@ export function describeVersion(
   const text = [[...builds].sort().join(' and '), `cluster version ${clusterVersion}`].join(', ');
   const supportsNextVersion = ({ member }: MemberView) =>
     member.maxSupportedVersion > clusterVersion;
-  // Worth knowing before an upgrade: an automatic raise silently removes the option to downgrade.
+  // Mention automatic upgrades, because once the cluster version is raised, members can no longer
+  // be downgraded.
   const autoUpgradeNote = autoUpgrade ? ', raised automatically' : '';
   if (!views.some(supportsNextVersion)) return `${text}${autoUpgradeNote}`;
   const behind = views.filter((row) => !supportsNextVersion(row)).map(({ member }) => member.name);
@@ -257,8 +259,8 @@ export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIs
 }
 
 /**
- * Returns the issue for an absent member. The hints never suggest stopping a process that may be
- * working.
+ * Returns the problem description and hint for a member that does not respond. The hints never
+ * suggest stopping a process that may be working.
  */
 function findAbsenceIssue(
   { member, reportedBy, reachability, otherClusterId }: MemberView,
@@ -289,8 +291,8 @@ function findAbsenceIssue(
 const RESTART_HINT =
   'check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
 /**
- * The hint for when there is no quorum. The reporting member may itself be partitioned, and the
- * unreachable ones may be working.
+ * The hint for an unreachable member while there is no quorum. It asks the operator to check first,
+ * because the reporting member may itself be partitioned.
  */
 const CHECK_FIRST_HINT =
   'check on its machine whether it is running; if not, start it, and leave its data directory untouched';
@@ -344,12 +346,12 @@ export function describeCertificateExpiry(expiresAt: number, now: number): strin
   return expiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
 }
 
-/** The other members keep reporting a failed member as healthy for up to this long. */
+/** The longest time for which the other members may still report a failed member as healthy. */
 const FAILURE_DETECTION_MS = 3_000;
 
 /**
  * Returns the reason why no member should be taken down now, or undefined if it is safe.
- * `committed` is the latest revision seen a moment ago, which every member should have applied by
+ * `committedRevision` is a recently committed revision, which every member should have applied by
  * now. `getUnresponsiveMs` returns how long the named member has not responded.
  */
 export function findMaintenanceBlocker(

@@ -1,6 +1,7 @@
 /**
- * Formats each reason for which a registration ends, as a description and a hint. The table is
- * exhaustive: a new reason does not compile without its texts. Has no side effects.
+ * Explains why an instance was deregistered, with a description and a troubleshooting hint for each
+ * reason. The table is exhaustive: a new reason does not compile without its texts. Has no side
+ * effects.
  */
 import type { DepartureView } from '../client/index.js';
 import { TOKEN_EXPIRED } from '../model/audit-records.js';
@@ -11,7 +12,7 @@ import { describeDuration } from './units.js';
 type Reason = DepartureView['reason'];
 
 interface ReasonText {
-  /** Returns the description, as a phrase that follows a colon. */
+  /** Returns why the instance left, as a lowercase phrase such as "a client deregistered it". */
   readonly describe: (departure: DepartureView) => string;
   readonly hint: (departure: DepartureView) => string;
 }
@@ -79,8 +80,8 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
 };
 
 /**
- * Returns whether the instance was served as a suspect. A suspect belongs to a placeholder session,
- * whose timeout no client can request.
+ * Returns whether the instance was a suspect (timed out, but still listed because it may be alive)
+ * when it left. Suspects are recognized by a special session timeout that no client can request.
  */
 function wasServedSuspect({ sessionTimeoutMs }: DepartureView): boolean {
   return sessionTimeoutMs === SUSPECT_TIMEOUT_MS_MAX;
@@ -102,7 +103,7 @@ const AFTER_TOKEN_EXPIRY: ReasonText = {
     `the server at ${formatAddress(departure)}; \`rollcall access list\` shows which tokens have expired`,
 };
 
-/** Whether the cluster has recorded the expiry of a token as the cause. */
+/** Returns whether the instance was deregistered because its access token expired. */
 export function leftOnTokenExpiry({
   actor,
   actorReason,
@@ -123,7 +124,10 @@ export function getDepartureHint(departure: DepartureView): string {
   return getReasonText(departure).hint(departure);
 }
 
-/** The fallback for a reason that only a newer member knows. */
+/**
+ * Returns fallback texts for a deregistration reason that this build does not know, as sent by a
+ * newer member.
+ */
 function unknownReasonText(reason: string): ReasonText {
   return {
     describe: () => reason,

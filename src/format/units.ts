@@ -76,7 +76,10 @@ export function describeAge(time: number, now: number): string {
   return describeDuration(Math.max(0, now - time));
 }
 
-/** Formats when an override expires. `until` is 0 for one that remains until it is removed. */
+/**
+ * Formats when an operator's drain or block of an instance expires. `until` is 0 if it lasts until
+ * it is removed.
+ */
 export function describeUntil(until: number, now: number): string {
   if (until === 0) return 'until `rollcall undrain`';
   const remaining = until > now ? ` (${describeDuration(until - now)})` : '';

@@ -30,9 +30,9 @@ export function backoffDelayMs(backoff: Backoff, failures: number, random: Rando
 }
 
 /**
- * The backoff for registering again after a session was lost. A new leader keeps the old session
- * for one more timeout, and the instance must be taken over within that time. The cap limits each
- * server to about the rate of the touches that it sends anyway.
+ * Returns the backoff for re-registering after a session was lost. It is capped at a third of the
+ * session timeout, so that the instance re-registers before a new leader expires its old session,
+ * and retries are no more frequent than normal heartbeats.
  */
 export function registrationBackoff(sessionTimeoutMs: number): Backoff {
   return { baseMs: 200, maxMs: Math.min(5_000, sessionTimeoutMs / 3) };

@@ -1,18 +1,18 @@
 /**
- * Mergeable latency histogram with call and failure counts, shared by callers, members and metrics.
- * Its logarithmic buckets ("steps") are a quarter octave wide and range from 0.1 ms to one minute.
- * Merging is lossless. Invariant: the count, failures and maximum are exact, and a quantile is
- * accurate to within one step.
+ * Mergeable latency histogram with call and failure counts, shared by clients, members and metrics.
+ * Its logarithmic buckets ("steps") range from 0.1 ms to one minute, with four per doubling of
+ * latency. Merging is lossless. Invariant: the count, failures and maximum are exact, and a
+ * quantile is accurate to within one bucket.
  */
 
 const STEPS_PER_OCTAVE = 4;
 const FIRST_BOUND_MS = 0.1;
-/** The overflow step, for calls that took longer than a minute. */
+/** Index of the histogram's overflow bucket, for calls that took longer than a minute. */
 export const LAST_STEP = 78;
 
 /**
- * The steps exported as Prometheus buckets, from 0.4 ms to 26 s. They are coarse because each adds
- * one series per service.
+ * Indexes of the histogram buckets whose bounds are exported to Prometheus, from 0.4 ms to 26 s.
+ * Only every fourth is exported, because each adds one series per service.
  */
 const BUCKET_STEPS = Array.from({ length: 17 }, (_, i) => STEPS_PER_OCTAVE * (i + 2));
 
@@ -24,8 +24,8 @@ export interface CallTimesRow {
   readonly sumUs: number;
   readonly maxUs: number;
   /**
-   * Sparse histogram as a flat list of (step, count) pairs, in ascending step order. Empty steps
-   * are omitted.
+   * Sparse histogram as a flat list of (bucket index, count) pairs, in ascending index order. Empty
+   * buckets are omitted.
    */
   readonly steps: readonly number[];
 }
@@ -44,7 +44,10 @@ export class CallTimes {
   clientErrors = 0;
   sumUs = 0;
   maxUs = 0;
-  /** Flat (step, count) pairs, as in `CallTimesRow`. There are usually only a few. */
+  /**
+   * The non-empty histogram buckets as flat (bucket index, count) pairs. There are usually only a
+   * few.
+   */
   #steps: number[] = [];
 
   /** Records one call. An invalid duration (negative, NaN or too large) counts as 0. */
@@ -88,7 +91,7 @@ export class CallTimes {
     this.#steps = [];
   }
 
-  /** Cumulative Prometheus buckets, one per octave, with upper bounds in seconds. */
+  /** Cumulative Prometheus buckets with upper bounds in seconds, each twice the previous one. */
   get buckets(): readonly { readonly le: number | '+Inf'; readonly count: number }[] {
     const finiteBuckets = BUCKET_STEPS.map((step) => {
       let count = 0;
@@ -100,8 +103,8 @@ export class CallTimes {
   }
 
   /**
-   * Returns the latency at the given quantile in milliseconds, rounded up to its step's bound, or 0
-   * if there are no calls.
+   * Returns the latency at the given quantile in milliseconds, rounded up to its histogram bucket's
+   * upper bound, or 0 if there are no calls.
    */
   quantileMs(quantile: number): number {
     const longestMs = this.maxUs / 1_000;
@@ -115,7 +118,10 @@ export class CallTimes {
     return longestMs;
   }
 
-  /** Adds to a step's count and returns its position in the list. The search starts at `from`. */
+  /**
+   * Adds `amount` to the count of histogram bucket `step`, and returns the bucket's position in the
+   * sparse list. The search starts at `from`.
+   */
   #incrementStep(step: number, amount: number, from = 0): number {
     const steps = this.#steps;
     let position = from;
@@ -126,23 +132,24 @@ export class CallTimes {
   }
 }
 
-/** Returns the upper bound of a step in milliseconds. */
+/** Returns the upper bound of a histogram bucket (step) in milliseconds. */
 export function boundMs(step: number): number {
   return FIRST_BOUND_MS * 2 ** (step / STEPS_PER_OCTAVE);
 }
 
 /**
- * Returns a step's upper bound in seconds, rounded because it becomes the `le` label of a series.
+ * Returns a histogram bucket's upper bound in seconds, rounded because it becomes the Prometheus
+ * `le` label.
  */
 function boundSeconds(step: number): number {
   return Number((boundMs(step) / 1_000).toPrecision(6));
 }
 
-/** The upper bound of every step except the overflow step, in microseconds. */
+/** The upper bound of every histogram bucket except the overflow bucket, in microseconds. */
 const BOUNDS_US = Array.from({ length: LAST_STEP }, (_, step) => boundMs(step) * 1_000);
 /**
- * Lookup table from the bit length of a duration in microseconds to the first step that can contain
- * it.
+ * Lookup table from the bit length of a duration in microseconds to the first histogram bucket that
+ * can contain it.
  */
 const FIRST_STEPS = Array.from({ length: 32 }, (_, bits) => {
   const first = BOUNDS_US.findIndex((bound) => bound >= 2 ** (bits - 1));
@@ -150,8 +157,8 @@ const FIRST_STEPS = Array.from({ length: 32 }, (_, bits) => {
 });
 
 /**
- * Returns the step for a duration. It runs on every call, so it uses table lookups instead of a
- * logarithm.
+ * Returns the index of the histogram bucket for a duration. It runs on every call, so it uses table
+ * lookups instead of a logarithm.
  */
 function findStep(us: number): number {
   if (us > BOUNDS_US[LAST_STEP - 1]!) return LAST_STEP;

@@ -6,8 +6,8 @@ export class RateLimiter {
   readonly #intervalMs: number;
   readonly #burst: number;
   /**
-   * The theoretical arrival time of GCRA: when the last allowed call would have been due if all
-   * calls had been evenly spaced.
+   * The theoretical arrival time of the generic cell rate algorithm (GCRA): when the last allowed
+   * call would have been due if all calls had been evenly spaced.
    */
   #dueMs = Number.NEGATIVE_INFINITY;
 

@@ -8,7 +8,10 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { systemTime } from '../lib/time/system-clock.js';
 import { startTimer, withTimeout } from '../lib/time/timeout.js';
 
-/** A registration that routes callers to the server and takes part in its shutdown. */
+/**
+ * A service registration that takes part in its server's graceful shutdown: it is first marked as
+ * draining and later removed.
+ */
 export interface ShutdownParticipant {
   /**
    * Announces that the server is draining. Resolves, in bounded time, when callers have been
@@ -18,8 +21,8 @@ export interface ShutdownParticipant {
   /** Deregisters the instance, so that no more callers are routed to it. */
   remove(): Promise<void>;
   /**
-   * A connection that has been idle for this long may be closed, because its caller has seen the
-   * drain notice.
+   * A connection that has been idle for this long during shutdown may be closed, because its client
+   * has by then learned that the server is draining.
    */
   readonly quietMs: number;
 }
@@ -46,8 +49,8 @@ export interface ServerDrainerHooks {
   /** Call this when other code closes the server. That close call is deferred until `finish`. */
   readonly onCloseCalled: () => void;
   /**
-   * Call this when another server needs the port. It triggers `finish` immediately, even if callers
-   * have not been notified.
+   * Call this when another server in this process needs the port. The server then stops listening
+   * immediately, even if its clients have not been notified.
    */
   readonly onPortNeeded: () => void;
   /** Resolves when the server has been deregistered. */
@@ -153,8 +156,9 @@ export function onPortRequested(port: number, listener: () => void): () => void 
 }
 
 /**
- * Defers calls that close a server until its callers have been notified. Their callbacks run only
- * after the whole shutdown.
+ * Intercepts the application's calls that would close a server, and defers them until the server's
+ * clients know that it is draining. Callbacks passed to those calls run only after the server is
+ * deregistered.
  */
 
 export class DeferredCalls {
@@ -239,7 +243,8 @@ export function intercept(target: object, name: string, interceptor: Interceptor
   });
   return () => {
     isRemoved = true;
-    // Another patch now wraps ours, so leave ours in place as a pass-through.
+    // Other code has patched the method on top of this patch. Restoring the original would remove
+    // that patch too, so leave this one in place as a pass-through.
     if (Reflect.get(target, name) !== method) return;
     if (ownDescriptor === undefined) Reflect.deleteProperty(target, name);
     else Object.defineProperty(target, name, ownDescriptor);

@@ -87,7 +87,8 @@ export class HttpDrain {
 
   /**
    * Ignores attempts by other shutdown code to close an idle connection, which would lose requests
-   * that are in transit. `finish` closes it once its caller has been notified.
+   * that are in transit. `finish` closes the connection later, once its client knows that the
+   * server is draining.
    */
   #guardAgainstClose(socket: Socket, state: ConnectionState): void {
     const canClose = (): boolean =>
@@ -107,8 +108,9 @@ export class HttpDrain {
   forceClose(): void {
     for (const socket of [...this.#connections.keys(), ...this.#sockets]) socket.destroy();
     this.#server.closeAllConnections();
-    // Destroyed sockets close in the next event-loop iteration. Connections upgraded before we
-    // attached never close, so do not wait for them.
+    // Destroyed sockets close in the next event-loop iteration, so finish then. Do not wait for the
+    // server's `close` event: connections that were upgraded (such as WebSockets) before tracking
+    // began never close.
     setImmediate(this.#resolveFinished);
   }
 
@@ -179,8 +181,8 @@ export class HttpDrain {
   }
 
   #closeIdleConnections(quietMs: number): void {
-    // Close the idle connections that were opened before we attached and have sent no request
-    // since.
+    // Once all tracked connections are gone, close any idle ones that were opened before tracking
+    // began and have sent no request since.
     if (this.#connections.size === 0) this.#server.closeIdleConnections();
     const nowMs = now();
     const idle = [...this.#connections].filter(

@@ -74,8 +74,8 @@ class NodeServerDrainer implements ServerDrainer {
   }
 
   /**
-   * The application has not closed the server yet, so its first `close` call must not report an
-   * error.
+   * Makes the application's next `server.close()` succeed. The graceful shutdown has already closed
+   * the server, so the call would otherwise report an error.
    */
   #tolerateLaterClose(): void {
     const undo = intercept(this.#server, 'close', (callOriginal, [done]) => {
@@ -122,9 +122,9 @@ interface FastifyClose {
 }
 
 /**
- * The Fastify instance of each server, learned from Fastify's diagnostics channel. Once its
- * `close()` starts, Fastify responds with 503 to callers that have not been notified yet, so that
- * call must be deferred rather than the server's.
+ * The Fastify instance of each server, learned from Fastify's diagnostics channel. Shutdown must
+ * defer Fastify's own `close()`, not just the server's, because Fastify responds with 503 as soon
+ * as it is called.
  */
 const fastifyByServer = new WeakMap<object, FastifyClose>();
 
@@ -160,7 +160,7 @@ class GenericDrain {
     if (isHttp2(server)) server.on('session', this.#onSession);
   }
 
-  /** Does nothing, because there is no way to signal draining to these clients. */
+  /** Does nothing, because only HTTP/1.1 responses can tell clients that the server is draining. */
   begin(): void {}
 
   /** Resolves when the last connection has closed or `forceClose` was called. */

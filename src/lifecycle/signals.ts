@@ -11,8 +11,8 @@ import { constants } from 'node:os';
 export interface SignalSubscriber {
   shutDown(): Promise<void>;
   /**
-   * Releases shared resources. Called after all subscribers have shut down, and only if no other
-   * handler could close them.
+   * Releases shared resources, such as the Rollcall client. Called after all subscribers have shut
+   * down, unless the application has its own handler for the signal.
    */
   releaseResources(): Promise<void>;
 }
@@ -52,7 +52,8 @@ class SignalDispatcher {
   }
 
   add(subscriber: SignalSubscriber): void {
-    // Prepend the listener, so that it still sees `once` handlers before they remove themselves.
+    // Prepend this listener, so that it can detect the application's `process.once` handlers before
+    // they run and remove themselves.
     if (!this.#isNeeded) process.prependListener(this.#signal, this.#onSignal);
     this.#subscribers.add(subscriber);
   }
@@ -118,8 +119,8 @@ class SignalDispatcher {
 }
 
 /**
- * The dispatchers are process-global; otherwise each copy of this module would mistake the others'
- * listeners for application handlers.
+ * The signal dispatchers are stored on `globalThis`. Otherwise, if several copies of this package
+ * are loaded, each would mistake the others' listeners for application handlers.
  */
 const DISPATCHERS_KEY = Symbol.for('rollcall.signals');
 const globalState = globalThis as {

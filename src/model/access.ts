@@ -81,9 +81,9 @@ export interface TokenRule {
    */
   readonly previous?: PreviousSecret;
   /**
-   * The revision at which the token's secret was last replaced without an overlap period, while
-   * rules were enforced. Earlier registrations may have been made with a stolen secret. Only the
-   * state machine sets this field.
+   * The revision at which the token's secret was last replaced with immediate effect while access
+   * rules were enforced. Instances registered before it are not trusted, because the old secret may
+   * have been stolen. Only the state machine sets this field.
    */
   readonly resetRevision?: number;
 }
@@ -144,8 +144,8 @@ export interface TokenIdentity {
 export const ANONYMOUS_IDENTITY = 'anonymous';
 
 /**
- * Reserved name of the owner token, which is stored in a member's data directory. No other token
- * may use this name.
+ * Reserved name of the owner token, an admin credential that a member stores in its data directory.
+ * No other token may use this name.
  */
 export const OWNER_TOKEN = 'owner';
 

@@ -1,6 +1,6 @@
 /**
- * Audit record types: value history, instance departures and operator actions. These records are
- * replicated and bounded; the oldest are dropped first.
+ * Audit record types: previous node values, deregistered instances (departures) and operator
+ * actions. These records are replicated and bounded; the oldest are dropped first.
  */
 import type { MemberId, Revision, SessionId } from './ids.js';
 import type { LeaveReason } from './instance.js';
@@ -53,7 +53,10 @@ export interface Replacement extends ChangeAuthor {
  */
 export type DepartureReason = LeaveReason | 'replaced';
 
-/** The reason text of a departure caused by an expired token. It does not name the token. */
+/**
+ * The reason recorded when an instance is deregistered because its token expired. It does not name
+ * the token.
+ */
 export const TOKEN_EXPIRED = 'its token expired';
 
 /** The record of an instance registration that has ended. */

@@ -14,8 +14,8 @@ export interface ServiceReport {
     readonly isNew?: boolean;
   }[];
   /**
-   * The traffic split stage under which these calls were made (`getStageKey` in `catalog/split.ts`).
-   * Absent if the service had no split.
+   * The seed and weight of the traffic split in effect during these calls, as in "x7f3/5". Absent
+   * if the service had no split.
    */
   readonly split?: string;
 }
@@ -84,8 +84,8 @@ export interface CallStatsResponse {
   /** Per-minute statistics, oldest first. */
   readonly minutes: readonly CallStatsRow[];
   /**
-   * The current traffic split stage of the queried service, to which `reports` belong. Empty if the
-   * service has no split.
+   * The seed and weight of the queried service's current traffic split, to which `reports` belong.
+   * Empty if the service has no split.
    */
   readonly split: string;
   readonly reports: readonly SplitReport[];

@@ -3,7 +3,7 @@
  * limits are in `limits.ts`.
  */
 
-// ---- The command line ----
+// Limits of the `rollcall` CLI: health checks, watch hooks, registry mirrors and shell completion.
 /**
  * Maximum bytes read from a health check response. Only the status code matters; the body is read
  * and discarded.
@@ -40,8 +40,9 @@ export const MIRROR_SESSION_MS = 120_000;
  */
 export const MIRROR_MASS_LOSS_GRACE_MS = 30_000;
 /**
- * Maximum number of concurrent register, update and deregister requests from a mirror. Well below
- * ATTACHMENT_REQUESTS_MAX.
+ * Maximum number of concurrent register, update and deregister requests from a registry mirror.
+ * Well below ATTACHMENT_REQUESTS_MAX, the members' limit on pending requests per session
+ * connection.
  */
 export const MIRROR_CONCURRENT_WRITES_MAX = 500;
 /**
@@ -76,10 +77,10 @@ export const ZOOKEEPER_CONCURRENT_REQUESTS_MAX = 500;
  */
 export const COMPLETIONS_MAX = 200;
 
-// ---- Callers ----
+// Limits on the state that an SDK client keeps in memory.
 /**
- * Maximum number of session open requests that got no response. The client retains the secret of
- * each for the retry.
+ * Maximum number of unanswered session open requests that a client remembers, so that a retry can
+ * reuse the secret instead of opening a second session.
  */
 export const UNCONFIRMED_SESSIONS_MAX = 256;
 
@@ -89,15 +90,15 @@ export const UNCONFIRMED_SESSIONS_MAX = 256;
  */
 export const UNREPORTED_INSTANCES_MAX = 10_000;
 
-// ---- Integrations of callers ----
+// Limits of the SDK's gRPC and HTTP integrations.
 /**
  * Maximum number of addresses per service with a gRPC health watch. Each watch uses its own
  * connection.
  */
 export const GRPC_HEALTH_WATCHES_MAX = 1024;
 /**
- * Maximum number of service views per HTTP dispatcher. Service names come from request URLs, so the
- * least recently used view is closed.
+ * Maximum number of services that one HTTP dispatcher watches. Service names come from request
+ * URLs, so beyond this limit the least recently used service is dropped.
  */
 export const DISPATCHER_SERVICES_MAX = 1024;
 /**
@@ -118,7 +119,7 @@ export const RETIRED_POOLS_MAX = 256;
 /** How long a draining connection pool may wait for its in-flight requests. */
 export const RETIRED_POOL_MS_MAX = 300_000;
 
-// ---- Last known instances on a caller's disk ----
+// Limits of the client's disk cache of last known instances.
 /**
  * Maximum size of the disk cache file of one service (about 50,000 instances). Larger instance
  * lists are not cached.

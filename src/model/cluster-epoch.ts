@@ -62,8 +62,8 @@ export function parseEpochToken(token: string): ClusterEpoch | undefined {
 }
 
 /**
- * Returns whether `later` is a newer generation of the same cluster, and therefore supersedes
- * `older`.
+ * Returns whether the first epoch is a newer generation of the same cluster, and therefore
+ * supersedes the second.
  */
 export function isLaterEpoch(later: ClusterEpoch, older: ClusterEpoch): boolean {
   return later.clusterId === older.clusterId && later.generation > older.generation;

@@ -52,11 +52,9 @@ export interface CommonAttribute {
 /** A group of instances that registered or deregistered at about the same time. */
 export interface BulkChangeEvent {
   readonly type: BulkChangeKind;
-  /**
-   * Time of the first change (`until` is the time of the last), in Unix milliseconds by the
-   * leader's clock.
-   */
+  /** Time of the first change in the group, in Unix milliseconds by the leader's clock. */
   readonly time: number;
+  /** Time of the last change in the group, in Unix milliseconds by the leader's clock. */
   readonly until: number;
   readonly revision: Revision;
   readonly count: number;
@@ -70,8 +68,8 @@ export interface BulkChangeEvent {
   /** The common attributes. For each attribute, the most frequent value comes first. */
   readonly commonAttributes: readonly CommonAttribute[];
   /**
-   * True if the event was rebuilt from the departure records. They retain only the latest
-   * departures of each service, so the count may be too low.
+   * True if the event was rebuilt from stored deregistration records. Only the latest records of
+   * each service are retained, so `count` may be too low.
    */
   readonly isPartial: boolean;
 }

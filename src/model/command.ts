@@ -75,9 +75,9 @@ export interface SetQuota extends ChangeAuthor {
 }
 
 /**
- * Leader-only command that deletes a container that has been empty for a while, or an expired TTL
- * node. It is a no-op if either revision or the create count has changed, or if the node has
- * children again.
+ * Leader-only command that deletes a container node that has been empty for a while, or an expired
+ * TTL node. It is a no-op if the node has children again, or no longer matches `createRevision`,
+ * `modifyRevision` and `createCount`.
  */
 export interface Reap {
   readonly kind: 'reap';
@@ -245,8 +245,8 @@ export interface SetSettings extends ChangeAuthor {
 }
 
 /**
- * Leader-only digest marker. Every member computes a digest of its state at this entry, so that the
- * digests can be compared. It changes no state.
+ * Leader-only command that makes every member compute a hash (digest) of its state at this log
+ * entry, so that members can compare them to detect divergence. It changes no state.
  */
 export interface MarkDigest {
   readonly kind: 'markDigest';
@@ -307,26 +307,30 @@ export interface RemoveNamespace extends ChangeAuthor {
 }
 
 /**
- * Leader-only command that starts serving a suspect instance, stops serving it, or removes it
- * (`state/suspects.ts`).
+ * Leader-only command that starts serving a suspect (a timed-out instance that may still be alive)
+ * to clients, stops serving it, or removes it.
  */
 export interface UpdateSuspect {
   readonly kind: 'updateSuspect';
   readonly path: string;
-  /** The revision at which the instance timed out. A no-op for any other suspect at this path. */
+  /**
+   * The revision at which the instance timed out. The command is a no-op if the instance at `path`
+   * has since re-registered or timed out again.
+   */
   readonly revision: Revision;
   readonly action: 'list' | 'unlist' | 'end';
 }
 
 /**
- * Reports that a member's probe of an instance got no response. It is sent in the instance's
- * session, and makes a healthy instance a suspect. For any other instance it is a no-op.
+ * Reports that a member's health probe of an instance got no response. It is sent in the instance's
+ * session, and marks a healthy instance as suspect (timed out, but possibly alive). For any other
+ * instance it is a no-op.
  */
 export interface ReportTimeout {
   readonly kind: 'reportTimeout';
   readonly service: string;
   readonly id: string;
-  /** The longest time from a failure of the instance to this report. */
+  /** Maximum time that can pass between the instance failing and this report, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -422,8 +426,8 @@ export interface Envelope {
   /** The namespace of the paths and services in the body. Absent for the default namespace. */
   readonly namespace?: string;
   /**
-   * If set, suspect instances whose session timed out are hidden from the sender
-   * (`state/hidden.ts`).
+   * If set, the command behaves as if instances whose session timed out (suspects) did not exist,
+   * although their nodes are still in the tree.
    */
   readonly hidesSuspects?: true;
 }
@@ -458,8 +462,8 @@ export interface OpenSession {
 }
 
 /**
- * Attaches a connection to a session and increments the attach epoch. From then on, requests from
- * older connections are rejected with MOVED.
+ * Attaches a connection to a session and increments the session's `epoch`, which counts its
+ * connections. From then on, requests from older connections are rejected with MOVED.
  */
 export interface AttachSession {
   readonly kind: 'attachSession';
@@ -473,8 +477,8 @@ export interface CloseSession {
 }
 
 /**
- * Leader-only command that records that the client closed the session's connection with this attach
- * epoch.
+ * Leader-only command that records that the client closed its connection, which starts the
+ * session's grace period. `epoch` identifies that connection.
  */
 export interface DetachSession {
   readonly kind: 'detachSession';
@@ -500,8 +504,8 @@ export interface ExpireSession {
   readonly cause: 'expiry' | 'grace';
   /**
    * What happens to the session's instances. With `none`, the client closed the connection and they
-   * are deregistered. Otherwise the session timed out and they become suspects, which are served
-   * while `listed`.
+   * are deregistered. Otherwise the session timed out and they become suspects (possibly still
+   * alive), which are served to clients if `listed` and withheld if `unlisted`.
    */
   readonly suspects: 'none' | 'listed' | 'unlisted';
 }

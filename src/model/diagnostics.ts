@@ -8,8 +8,9 @@
  * it.
  */
 export interface MemberDiagnostics {
-  /** Versions of Node.js and of the operating system. */
+  /** The Node.js version. */
   readonly runtime: string;
+  /** The operating system version. */
   readonly system: string;
   readonly files: {
     readonly open: number | undefined;

@@ -22,9 +22,12 @@ export type Cause =
   /** The access rules no longer allow the owner to keep the node. */
   | 'denied'
   | 'restore'
-  /** An instance that timed out was listed as a suspect, or is no longer listed. */
+  /**
+   * A timed-out instance was added to the instance list as a suspect (possibly still alive), or
+   * removed from it.
+   */
   | 'loss'
-  /** A registration took over the node of a suspect whose session had timed out. */
+  /** A new registration took over the node of an instance whose session had timed out. */
   | 'reclaim';
 
 export interface TreeEvent {
@@ -44,15 +47,18 @@ export interface TreeEvent {
    * change.
    */
   readonly wasVacant?: boolean;
-  /** The node is a suspect whose session timed out, or was one until this event deleted it. */
+  /**
+   * True if the node belongs to an instance whose session timed out (a suspect), or did until this
+   * event deleted it. Such nodes are hidden from some clients.
+   */
   readonly isHidden?: boolean;
   /** Interned id of the node's ACL, which is checked when the event is delivered. */
   readonly aclId: number;
 }
 
 /**
- * Returns the event type as seen by a client that cannot see hidden nodes (`state/hidden.ts`), or
- * undefined if that client gets no event.
+ * Returns the event type as seen by a client from which timed-out instances (suspects) are hidden,
+ * or undefined if that client gets no event.
  */
 export function visibleEventType({ type, cause, isHidden }: TreeEvent): EventType | undefined {
   if (isHidden === true) return type === 'changed' && cause === 'loss' ? 'deleted' : undefined;

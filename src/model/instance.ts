@@ -93,8 +93,8 @@ export function pickRegistrationFields<
  */
 export interface Instance extends InstanceSpec {
   /**
-   * Set in a service view: the cluster that the revisions belong to. The same server has different
-   * revisions in each cluster.
+   * The cluster that this instance's revisions belong to. Set only on instances from a watched
+   * list. The same server has different revisions in each cluster.
    */
   readonly cluster?: string;
   /** The instance's sequence number among all instances that ever registered with the service. */
@@ -117,12 +117,16 @@ export interface Instance extends InstanceSpec {
    */
   readonly suspect?: true;
   /**
-   * True for a suspect that was restored from a backup. Set only in views, not in unary responses.
+   * True if the instance was restored from a backup and has not re-registered. Set only on
+   * instances from a watched list, not in unary responses.
    */
   readonly restored?: true;
 }
 
-/** Whether an instance counts as UP. A suspect never does, even while it receives traffic. */
+/**
+ * Returns whether an instance counts as UP. A suspect (timed-out or restored) instance never does,
+ * even while it receives traffic.
+ */
 export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'>): boolean {
   return state === 'UP' && suspect !== true;
 }
@@ -136,7 +140,10 @@ export interface RememberedSuspect {
    * sessions.
    */
   readonly source: 'session' | 'probe';
-  /** Whether the suspect is currently returned to callers. */
+  /**
+   * Whether this timed-out instance is currently included in the instance lists returned to
+   * clients.
+   */
   readonly served: boolean;
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;

@@ -3,16 +3,16 @@
  * subsystem uses is in the `limits.ts` of its directory. The name gives the unit.
  */
 
-// ---- Fair shares (`admission/fair-share.ts`) ----
+// Limits for dividing a member's resources fairly among clients (`admission/fair-share.ts`).
 /**
- * A client may use up to this multiple of a resource's free capacity. A single client thus gets
- * four fifths of the total, and two equal clients get four ninths each.
+ * Fair sharing lets one client use up to this multiple of a resource's remaining free capacity.
+ * With 4, a single client can take 4/5 of the total, and two equal clients 4/9 each.
  */
 export const FAIR_SHARE_FACTOR = 4;
 /** The fraction of a shared resource's capacity that is reserved for operators. */
 export const OPERATOR_RESERVED_SHARE = 0.05;
 
-// ---- The tree ----
+// Size limits for nodes, paths, transactions and listings.
 /**
  * Maximum size of a node's data. It matches ZooKeeper's default (jute.maxbuffer), because nodes
  * hold metadata, not files.
@@ -20,8 +20,9 @@ export const OPERATOR_RESERVED_SHARE = 0.05;
 export const NODE_DATA_BYTES_MAX = 1024 * 1024;
 export const PATH_BYTES_MAX = 4096;
 /**
- * Maximum number of operations per transaction, which keeps one apply near SLICE_MS_MAX. ZooKeeper
- * limits only the request size, and applications do fill their requests.
+ * Maximum number of operations per transaction, so that applying one blocks the event loop for only
+ * about one time slice (SLICE_MS_MAX). ZooKeeper limits only the request size, and its applications
+ * do send very large transactions.
  */
 export const TRANSACTION_OPERATIONS_MAX = 10_000;
 /**
@@ -61,7 +62,9 @@ export const ACL_ENTRIES_MAX = 64;
  * override.
  */
 export const TEXT_BYTES_MAX = 1024;
-/** Number of departure records retained per service, to explain why an instance disappeared. */
+/**
+ * Number of deregistration records retained per service, to explain why an instance disappeared.
+ */
 export const DEPARTURES_PER_SERVICE_MAX = 50;
 /**
  * Maximum number of access rules (roles, role bindings and tokens): enough for one per application
@@ -75,7 +78,7 @@ export const RULES_MAX = 10_000;
 export const AUDIT_ENTRIES_RESERVED = 3_000;
 export const SETTINGS_FIELDS_MAX = 256;
 
-// ---- Sessions ----
+// Limits and defaults for sessions and their expiry.
 /**
  * Maximum number of sessions in the cluster. Each takes about 2 KB on every member. This is four
  * times the load observed on a three-member cluster.
@@ -99,8 +102,9 @@ export const SESSION_LABEL_BYTES_MAX = 256;
 export const SESSION_SECRET_BYTES_MIN = 16;
 export const SESSION_SECRET_BYTES_MAX = 64;
 /**
- * Grace periods are cancelled when at least this fraction of the sessions that have one disconnect
- * within one grace period (contract 6).
+ * If at least this fraction of the sessions with a disconnect grace period disconnect at once, a
+ * network failure is assumed, and they get their full timeout instead of the grace period (contract
+ * 6).
  */
 export const MASS_DISCONNECT_SHARE = 0.3;
 /**
@@ -109,8 +113,8 @@ export const MASS_DISCONNECT_SHARE = 0.3;
  */
 export const MASS_DISCONNECT_SESSIONS_MIN = 20;
 /**
- * Suspects are served as a last resort when at least this many instances of one service time out
- * within SUSPECT_BURST_WINDOW_MS.
+ * Timed-out instances (suspects) are served to clients as a last resort when at least this many
+ * instances of one service time out within SUSPECT_BURST_WINDOW_MS.
  */
 export const SUSPECT_BURST_MIN = 3;
 /**
@@ -118,12 +122,15 @@ export const SUSPECT_BURST_MIN = 3;
  * time out up to one heartbeat apart.
  */
 export const SUSPECT_BURST_WINDOW_MS = 60_000;
-/** How long a suspect is remembered, unless its service sets `suspectTimeoutMs`. */
+/**
+ * How long a timed-out instance (suspect) is remembered, unless its service sets
+ * `suspectTimeoutMs`.
+ */
 export const SUSPECT_TIMEOUT_MS_DEFAULT = 300_000;
 /** The highest `suspectTimeoutMs` that a service may set. */
 export const SUSPECT_TIMEOUT_MS_MAX = 3_600_000;
 
-// ---- A member ----
+// Resource limits and timeouts of a single cluster member.
 /**
  * Maximum bytes of client requests that are accepted but not yet applied. Beyond this, requests are
  * rejected with OVERLOADED.
@@ -141,8 +148,8 @@ export const CONNECTIONS_MAX = 20_000;
  */
 export const SEND_BUFFER_BYTES_MAX = 256 * 1024 * 1024;
 /**
- * Minimum bytes that a client must read between two slow client checks to count as reading. Less
- * could be just ping replies.
+ * A client that reads fewer bytes than this between two checks for slow consumers counts as
+ * stalled, because ping replies alone could account for them.
  */
 export const READ_BYTES_MIN = 16 * 1024;
 /**
@@ -151,17 +158,17 @@ export const READ_BYTES_MIN = 16 * 1024;
  * system may cap the value (Linux: net.core.somaxconn).
  */
 export const LISTEN_BACKLOG = 4_096;
-/** Maximum number of in-flight requests on one session attachment. */
+/** Maximum number of in-flight requests on one session stream (attachment). */
 export const ATTACHMENT_REQUESTS_MAX = 20_000;
 /**
- * Send buffer limit per attachment. Above it, the attachment's watches pause and later catch up
- * from the event history.
+ * Send buffer limit per session stream (attachment). Above it, the stream's watches pause and later
+ * catch up from the event history.
  */
 export const ATTACHMENT_UNSENT_BYTES_MAX = 256 * 1024;
 /**
- * Send buffer limit across all calls of a connection, which may have ten thousand: sixteen full
- * attachments. Backpressure applies to streams above this limit, to unary reads above twice the
- * limit, and to all requests above three times the limit.
+ * Send buffer limit across all calls on one connection, which may carry ten thousand calls.
+ * Backpressure applies to streams above this limit, to unary reads above twice the limit, and to
+ * all requests above three times the limit.
  */
 export const CONNECTION_UNSENT_BYTES_MAX = 16 * ATTACHMENT_UNSENT_BYTES_MAX;
 export const RETRY_AFTER_MS = 250;
@@ -255,15 +262,16 @@ export const LOG_LINE_CHARACTERS_MAX = 500;
  */
 export const SLOW_REQUEST_MS = 20;
 
-// ---- Call statistics ----
+// Limits for the call statistics that clients report to members.
 /**
  * The interval at which callers report call statistics. It is enough for per-minute graphs and
  * keeps the traffic low.
  */
 export const CALL_REPORT_MS = 10_000;
 /**
- * Burst limit for early call reports. Their sustained rate is that of regular reports, because
- * thousands of callers may see the same version fail.
+ * Maximum burst of early call statistics reports, which a client sends when the new version of a
+ * traffic split fails. The sustained rate stays that of regular reports, because thousands of
+ * clients may see the same failure.
  */
 export const EARLY_CALL_REPORT_BURST = 8;
 /**
@@ -272,16 +280,14 @@ export const EARLY_CALL_REPORT_BURST = 8;
  */
 export const CALL_REPORT_ROWS_MAX = 200;
 export const CALL_REPORT_BYTES_MAX = 8 * 1024;
-/**
- * Retention of per-service call statistics in minutes, enough to look back an hour. Per-instance
- * statistics are retained for CALLS_INSTANCE_MINUTES, enough to find a faulty instance.
- */
+/** Retention of per-service call statistics in minutes, enough to look back an hour. */
 export const CALLS_MINUTES = 60;
+/** Retention of per-instance call statistics in minutes, enough to find a faulty instance. */
 export const CALLS_INSTANCE_MINUTES = 15;
 /** Maximum number of services or instances in a call statistics response: one page. */
 export const CALLS_ROWS_MAX = PAGE_NODES_MAX;
 
-// ---- Messages ----
+// Size limits for client requests and peer messages.
 /** Maximum encoded size of a client request. */
 export const REQUEST_BYTES_MAX = 1536 * 1024;
 /**
@@ -290,7 +296,7 @@ export const REQUEST_BYTES_MAX = 1536 * 1024;
  */
 export const PEER_TEXT_BYTES_MAX = 512;
 
-// ---- The log on disk ----
+// Size limits for the write-ahead log on disk.
 /**
  * Size of a log segment, half of CHECKPOINT_BYTES. Trimming removes whole segments, and startup
  * reads all remaining ones.
@@ -301,7 +307,7 @@ export const LOG_SEGMENT_BYTES = 8 * 1024 * 1024;
  */
 export const LOG_FRAME_BYTES_MAX = 4 * 1024 * 1024;
 
-// ---- Backups ----
+// Limits for backup files and restores.
 /**
  * Maximum size of a backup block. A block is one chunk, or a single large row such as a node with
  * its data or a session with its stored results.
@@ -313,14 +319,14 @@ export const BACKUP_BLOCK_BYTES_MAX = 8 * 1024 * 1024;
  */
 export const RESTORED_SESSION_MS = 60_000;
 
-// ---- Raft ----
+// Size limits for Raft replication.
 /**
  * Maximum size of one Raft append. Several fit into a peer frame, and a follower writes one to disk
  * in about a millisecond.
  */
 export const RAFT_APPEND_BYTES_MAX = 256 * 1024;
 
-// ---- Unauthorized clients ----
+// Limits that protect a member from unauthenticated and unauthorized clients.
 /**
  * Maximum number of open calls from unauthorized clients per member (about 2 KB each). Beyond this,
  * each connection is limited to a few calls.
@@ -330,7 +336,7 @@ export const UNAUTHORIZED_CALLS_GUARANTEED = 8;
 /** Maximum number of addresses and identities tracked for failed logins (about 100 bytes each). */
 export const AUTH_FAILURES_TRACKED_MAX = 10_000;
 
-// ---- JWTs of other issuers ----
+// Limits for fetching and storing the public keys of JWT issuers.
 /**
  * Maximum size of an issuer's key set, whether stored or fetched: ten times that of the largest
  * providers.
@@ -342,7 +348,7 @@ export const JWKS_BYTES_MAX = 64 * 1024;
  */
 export const JWKS_FETCH_MS_MAX = 3_000;
 
-// ---- Certificates ----
+// Timeouts for TLS handshakes with clients.
 /**
  * Timeout for a client's first bytes and for its TLS handshake: several round trips on the slowest
  * network.

@@ -56,7 +56,10 @@ export function normalizeNamespace(name: string): string {
   return name === DEFAULT_NAMESPACE ? '' : name;
 }
 
-/** Root of the namespace that a client has chosen, or else of the one that its token belongs to. */
+/**
+ * Returns the root path of the namespace that the client requested or, if it requested none, of its
+ * token's namespace.
+ */
 export function resolveNamespaceRoot(principal: {
   readonly identities: readonly string[];
   readonly namespace?: string | undefined;

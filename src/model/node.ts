@@ -40,12 +40,11 @@ export interface AclEntry {
  * Node metadata: ZooKeeper's stat followed by Rollcall's own fields. Revisions correspond to zxids.
  */
 export interface NodeStat {
-  /**
-   * The revision that created the node. The next two fields are the revisions of the last change to
-   * its data and to its child list.
-   */
+  /** The revision that created the node. */
   readonly createRevision: Revision;
+  /** The revision of the last change to the node's data. */
   readonly modifyRevision: Revision;
+  /** The revision of the last change to the node's child list. */
   readonly childrenRevision: Revision;
   /** Creation time in Unix milliseconds, by the leader's clock. */
   readonly createTime: number;

@@ -32,22 +32,23 @@ export interface PeerHello {
   readonly name: string;
   readonly protocolVersion: number;
   /**
-   * A secret that one process sends in all its hellos to one member, and to no other. It shows that
-   * an inbound connection comes from the process that listens at the sender's address. Empty if the
-   * sender has none.
+   * A secret that this process uses only in its handshakes with one particular member. It lets that
+   * member verify that an inbound connection comes from the process that listens at the sender's
+   * address. Empty if the sender has none.
    */
   readonly proof: string;
   /** The cluster name that the sender's operator configured. */
   readonly cluster?: string | undefined;
   /**
-   * Set in the response to a hello: the dialing member's progress as the responder remembers it.
+   * Set only in a handshake response: the dialing member's Raft progress as the responder last saw
+   * it, so that the dialing member can detect lost data.
    */
   readonly remembered?: RememberedProgress | undefined;
 }
 
 /**
- * Commands that a member forwards to the leader, in request number order: first … first + count −
- * 1.
+ * A batch of client commands that a member forwards to the leader. They have consecutive request
+ * numbers, starting at `first`.
  */
 export interface Forward {
   readonly type: 'forward';
@@ -73,14 +74,15 @@ export interface SessionEpoch {
 }
 
 /**
- * Sent to the leader on every session tick. Lists the sessions that were touched and those whose
- * client closed its connection; the latter are repeated until resolved.
+ * Periodic report from a member to the leader. It lists the sessions that sent a heartbeat
+ * (`touched`), and those whose client closed its connection (`closed`). Closed sessions are
+ * repeated until the leader has handled them.
  */
 export interface SessionReport {
   readonly type: 'sessionReport';
   /**
-   * The report's sequence number. It increases by one per report and exceeds all numbers from
-   * earlier boots.
+   * The report's sequence number. It increases by one per report and exceeds all numbers used
+   * before the member last restarted.
    */
   readonly number: number;
   readonly touched: readonly SessionEpoch[];
@@ -88,29 +90,30 @@ export interface SessionReport {
 }
 
 /**
- * The leader's reply to a session report. It is sent only after a quorum round that began after the
- * report was recorded has completed. Only then may the touches be acknowledged to clients (contract
- * 5).
+ * The leader's reply to a session report. The leader sends it only after a quorum has confirmed its
+ * leadership since it recorded the report. Only then may the member acknowledge the reported
+ * heartbeats to its clients (contract 5).
  */
 export interface SessionReportReply {
   readonly type: 'sessionReportReply';
   readonly number: number;
   readonly term: Term;
   /**
-   * The commit index when the quorum round began. A member that has not applied this index serves
-   * stale data.
+   * The leader's commit index when it began confirming its leadership for this reply. A member that
+   * has not applied this index serves stale data.
    */
   readonly committed: Index;
   /**
-   * Sessions that were touched in the report but whose expiry was already proposed. Their touches
-   * are not acknowledged.
+   * Sessions that sent a heartbeat in the report but whose expiry was already proposed. Their
+   * heartbeats are not acknowledged.
    */
   readonly refused: readonly SessionId[];
 }
 
 /**
- * Size of the message number range per boot. The boot counter advances by one per second, and a
- * member uses far fewer numbers than this in a second.
+ * Number of message numbers reserved for each value of a member's boot counter, so that numbers
+ * never repeat across restarts. The counter advances by one per second, and a member uses far fewer
+ * numbers than this in a second.
  */
 const NUMBERS_PER_BOOT = 2 ** 22;
 
@@ -152,7 +155,9 @@ export function allowsUnauthenticatedPeers(authMode: string): boolean {
   return authMode !== 'required';
 }
 
-/** Gossip for `rollcall members`; about twice a second. */
+/**
+ * Status that each member sends to its peers about twice a second. `rollcall members` displays it.
+ */
 export interface MemberStatus extends MemberDescription {
   readonly type: 'status';
   /**
@@ -173,11 +178,14 @@ export interface MemberStatus extends MemberDescription {
   readonly term: Term;
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
-  /** The newest cluster version that its build reads and writes. */
+  /** The newest cluster version that the member's build can read and write. */
   readonly maxSupportedVersion: number;
   /** The services that clients poll at this member, slowest first. */
   readonly slowReaders: readonly PollerDelay[];
-  /** The input for the health of services; at most CALL_COUNTS_SHARED_MAX. */
+  /**
+   * Recent request and failure counts per service, from which members compute service health. At
+   * most CALL_COUNTS_SHARED_MAX entries.
+   */
   readonly callCounts: readonly CallCount[];
 }
 
@@ -201,8 +209,8 @@ export interface PollerDelay {
 }
 
 /**
- * The digest of the sender's entire state at a digest marker in the log. It is resent until there
- * is a newer one.
+ * A hash of the sender's entire state at an agreed log revision, which members compare to detect
+ * divergence. It is resent until there is a newer one.
  */
 export interface DigestReport {
   readonly type: 'digest';

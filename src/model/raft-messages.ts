@@ -60,9 +60,10 @@ export interface AppendResponse extends RaftMessageHeader {
   readonly index: Index;
   /**
    * If rejected, the index that the leader should try next: the follower's last index, or the end
-   * of the conflicting term. `hintTerm` is its term.
+   * of the conflicting term.
    */
   readonly hintIndex: Index;
+  /** The term of the follower's entry at `hintIndex`. */
   readonly hintTerm: Term;
   readonly round: number;
 }

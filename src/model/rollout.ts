@@ -16,7 +16,10 @@ export interface Rollout {
   readonly everyMs: number;
   /** When the rollout entered its current step or state, in Unix milliseconds. */
   readonly since: number;
-  /** The results of the old version before the current step. */
+  /**
+   * Call results of the old version from before the current rollout step, against which the new
+   * version is compared.
+   */
   readonly baseline: Baseline;
   readonly limits: RolloutLimits;
   /** Whether each step needs a successful `--verify` command. The command is never stored. */
@@ -45,11 +48,14 @@ export interface CallSummary {
   readonly medianMs: number;
 }
 
-/** The reference for a step in which the old version receives few requests, or none. */
+/**
+ * Earlier call results of the old version. The new version is compared with them during a rollout
+ * step in which the old version receives few requests or none.
+ */
 export interface Baseline {
-  /** The baseline for identities that have no entry in `byIdentity`. */
+  /** The baseline call results for reporting clients that have no entry in `byIdentity`. */
   readonly shared: CallSummary;
   readonly byIdentity: readonly (CallSummary & { readonly identityHash: number })[];
-  /** How many identities are expected to report; 0 if unknown. */
+  /** Number of client identities that are expected to report call results; 0 if unknown. */
   readonly identities: number;
 }

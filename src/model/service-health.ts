@@ -6,7 +6,10 @@ export type HealthStatus = 'healthy' | 'degraded' | 'down';
 export const HEALTH_REASONS = {
   /** No instance is UP, although some are expected, are DOWN or were lost recently. */
   none_up: 'down',
-  /** No instance is UP, and callers are served suspects. */
+  /**
+   * No instance is UP, so clients are sent to suspects (timed-out instances that may still be
+   * alive).
+   */
   only_suspects: 'down',
   /** Every instance is STARTING or DRAINING. */
   not_ready: 'down',
@@ -16,7 +19,10 @@ export const HEALTH_REASONS = {
   most_missing: 'degraded',
   /** Callers report that too many calls fail. */
   calls_failing: 'degraded',
-  /** Suspects are served beside healthy instances. */
+  /**
+   * Suspects (timed-out instances that may still be alive) are served to clients alongside healthy
+   * instances.
+   */
   suspects: 'degraded',
   /** Fewer instances are UP than the service's settings expect. */
   below_expected: 'degraded',

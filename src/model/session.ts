@@ -20,15 +20,16 @@ export interface SessionInfo {
   /** The member that the session last attached to. */
   readonly member: MemberId;
   /**
-   * True for a placeholder session, which has no client and owns the nodes of suspect instances.
+   * True for a placeholder session, which has no client and owns the nodes of timed-out (suspect)
+   * instances.
    */
   readonly isPlaceholder: boolean;
 }
 
 /**
- * The session of a TTL registration has a name (`api/ttl-holder.ts`) in place of the hash of a
- * secret. The name begins with this many bytes of 0xff, as only one in 2^64 hashes does, so no
- * client can attach to the session.
+ * Length of the 0xff prefix that marks the session of a TTL registration. Such a session stores a
+ * name (`api/ttl-holder.ts`) in place of a secret's hash. Only one in 2^64 hashes has this prefix,
+ * so no client can attach to the session.
  */
 export const TTL_SESSION_PREFIX_BYTES = 8;
 

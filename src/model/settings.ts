@@ -9,8 +9,8 @@ export interface ServiceSettings {
    */
   readonly policy: string;
   /**
-   * The protection threshold: while fewer than this percentage of the healthy and suspect instances
-   * are healthy, suspects are served too. 0: unset.
+   * The protection threshold, in percent. While healthy instances make up less than this share of
+   * healthy plus suspect (timed-out) instances, the suspects are served too. 0 means unset.
    */
   readonly minimumHealthy: number;
   /**

@@ -1,14 +1,20 @@
 /**
- * The headers in which the web UI sends the keys that it stores in `localStorage`. Browsers send a
- * cookie to every port of a host but scope storage to one origin, so a cookie is accepted only
- * together with its key.
+ * HTTP headers that carry the web UI's secret keys, which it stores in `localStorage`. A login
+ * cookie is accepted only together with its key, because browsers send cookies to every port of a
+ * host but scope storage to one origin.
  */
 
-/** The header that carries the key of a web UI session on a member. */
+/** HTTP header with the secret key that must accompany the login cookie of a web UI session. */
 export const UI_SESSION_HEADER = 'rollcall-session-key';
 
-/** The header that carries the key of the `rollcall ui` relay. */
+/**
+ * HTTP header with the secret key that authenticates the browser to the local proxy started by
+ * `rollcall ui`.
+ */
 export const UI_RELAY_HEADER = 'rollcall-relay-key';
 
-/** The entry of `localStorage` in which `rollcall ui` stores its key. */
+/**
+ * Name of the `localStorage` entry that holds the secret key for the local proxy started by
+ * `rollcall ui`.
+ */
 export const UI_RELAY_ENTRY = 'rollcall.relay-key';

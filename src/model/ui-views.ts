@@ -14,11 +14,9 @@ export interface ViewMetadata {
   /** The cluster ID. It is the same on all members and never changes. */
   readonly clusterId: string;
   readonly namespace: string;
-  /**
-   * The name of the member that serves the view. `others` lists the web UI URLs of the other
-   * members.
-   */
+  /** The name of the member that serves this web UI view. */
   readonly member: string;
+  /** The names and web UI URLs of the other members. */
   readonly others: readonly { readonly name: string; readonly url: string }[];
   /** When the view was built, by the member's clock. */
   readonly time: number;
@@ -105,8 +103,9 @@ export interface EventRow {
   readonly kind: string;
   /** A summary of the event, such as "3 instances: all of host7; disconnected; web". */
   readonly text: string;
-  /** The actor of an operator action; the next field is the reason. Empty for automatic events. */
+  /** The actor of an operator action. Empty for automatic events. */
   readonly actor: string;
+  /** The reason that the operator gave. Empty for automatic events. */
   readonly reason: string;
   /** The UI route with more details. Empty if there is none. */
   readonly route: string;
@@ -158,8 +157,9 @@ export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
 export interface ServicesView extends WithViewMetadata {
   /** The matching services, at most 200. */
   readonly rows: readonly ServiceRow[];
-  /** The number of services that match the query. `all` is the total number of services. */
+  /** The number of services that match the query. */
   readonly matching: number;
+  /** The total number of services. */
   readonly all: number;
   /** Similar service names to suggest when nothing matches. */
   readonly closest: readonly string[];
@@ -187,9 +187,9 @@ export interface DepartedInstanceRow {
   readonly address: string;
   readonly port: number;
   readonly time: number;
-  /** The departure reason, such as `disconnected`, `expired` or `closed`. */
+  /** Why the instance was deregistered, such as `disconnected`, `expired` or `closed`. */
   readonly reason: string;
-  /** The departure reason as a sentence, with a hint on what to do. */
+  /** A sentence that explains why the instance was deregistered, with a hint on what to do. */
   readonly text: string;
   readonly actor: string;
   /** True if the instance has registered again. */

@@ -1,8 +1,8 @@
 /**
- * Defines all listeners of a member. The member's settings and flags, `config check`, the ready
- * message and local clusters are derived from this list. To add a protocol adapter, add a directory
- * next to this file, an entry here, and its documentation. Importing this list loads none of the
- * adapters.
+ * Defines the listeners (client, peer, HTTP and optional protocol ports) of a member. The member's
+ * settings and flags, `config check`, the startup message and local test clusters are derived from
+ * this list. To add a protocol adapter, add a directory next to this file, an entry here, and its
+ * documentation. Adapters are imported lazily.
  */
 
 import { parseDuration } from '../lib/duration.js';
@@ -48,7 +48,8 @@ export interface ListenerDefinition {
   /** Set for the listener that reports readiness, so that all others start before it. */
   readonly isLast?: true;
   /**
-   * Loads the adapter. Absent if the member opens the listener itself, before it knows its cluster.
+   * Imports the protocol adapter that serves this listener. Absent for the peer listener, which the
+   * member opens itself before it joins a cluster.
    */
   readonly load?: () => Promise<ProtocolServerFactory>;
 }

@@ -1,6 +1,6 @@
 /**
- * The clock and randomness that a protocol adapter depends on. Fakes in virtual time let a whole
- * cluster run in one thread. Sockets are not included.
+ * The clock and source of randomness that a protocol adapter depends on. They are injected so that
+ * tests can run a whole cluster in virtual time. Sockets are not part of this interface.
  */
 import { randomBytes } from 'node:crypto';
 import type { Time } from '../lib/environment.js';

@@ -76,7 +76,8 @@ export async function listenForClients(
         if (connectionsByOrigin.get(origin) === connection) connectionsByOrigin.delete(origin);
       });
       tlsMux.accept(socket);
-      // With TLS enabled, just close the socket: sending an error would cost a handshake.
+      // At the connection limit with TLS enabled, just close the socket, because sending an error
+      // would cost a TLS handshake.
     } else if (tls !== undefined) socket.destroy();
     else
       onConnection({

@@ -38,8 +38,9 @@ export class RequestScheduler {
   }
 
   /**
-   * Starts queued calls one per tick, because a call's buffered request is read right after it
-   * starts, and that time must count too.
+   * Starts the next queued call, and schedules the one after it with `process.nextTick`. Node.js
+   * reads a call's buffered request in between, so that work also counts toward this iteration's
+   * time budget.
    */
   readonly #runNext = (): void => {
     if (this.#queue.length === 0 || !this.#hasTime()) return;

@@ -1,7 +1,7 @@
 /**
  * Slow client detection. It counts a listener's unsent bytes against the member's total send
- * buffer. Each connection may buffer a multiple of the free capacity; one that exceeds this share
- * while reading almost nothing is disconnected.
+ * buffer. A connection's allowance shrinks as that buffer fills up; a connection that exceeds its
+ * allowance while its client reads almost nothing is disconnected.
  */
 
 import type { Socket } from 'node:net';

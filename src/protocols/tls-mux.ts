@@ -20,7 +20,10 @@ import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/sniff.js';
 import type { ProtocolContext } from '../server/protocol.js';
 
 export interface AcceptedConnection {
-  /** The TLS or plaintext socket. It is paused if this member accepts both kinds. */
+  /**
+   * The TLS or plaintext socket. If this member accepts both kinds, the socket may be paused after
+   * protocol detection, and the adapter must resume it.
+   */
   readonly socket: Socket;
   /**
    * The identities from the client's certificate, such as "cert:web" or "x509:CN=web". Its address

@@ -1,8 +1,8 @@
 /**
- * Raft leader election, both campaigning and voting. A campaign starts with a pre-vote (thesis
+ * Raft leader election, both campaigning and voting. A campaign starts with a pre-vote (Raft thesis
  * 9.6), which changes no term, followed by the real vote. When the leader is known to be down, a
- * fast campaign starts after only a small random delay, at most once per term, and also goes
- * through the pre-vote. A candidate's own vote counts only once it is durable.
+ * member starts a "fast campaign" after a small random delay instead of a full election timeout, at
+ * most once per term. A candidate's own vote counts only once it is on disk.
  */
 import { asTerm, type MemberId } from '../model/ids.js';
 import type { TimeoutNow, VoteRequest, VoteResponse } from '../model/raft-messages.js';
@@ -18,8 +18,8 @@ import {
 } from './state.js';
 
 /**
- * Maximum random delay of a fast campaign. It staggers members that lose the same leader at the
- * same moment.
+ * Maximum random delay, in ticks, before a member starts an election after learning that the leader
+ * is down. The jitter keeps members from campaigning at the same moment.
  */
 const FAST_CAMPAIGN_SPREAD_TICKS = 4;
 
@@ -50,8 +50,8 @@ function tickFastCampaign(state: ConsensusState): void {
 }
 
 /**
- * Schedules a fast campaign after the transport has reported that the leader is down. The campaign
- * is cancelled if the leader is heard from first.
+ * Schedules an election without waiting for the full election timeout, after the transport has
+ * reported that the leader is down. It is cancelled if a message from the leader arrives first.
  */
 export function handleLeaderLost(state: ConsensusState): void {
   state.leaderLost = true;
@@ -72,8 +72,8 @@ function becomeCandidate(state: ConsensusState, transfer: boolean): void {
 }
 
 /**
- * Sends vote requests to all other voters. A real request implies the candidate's own vote, so it
- * is sent only after that vote is durable.
+ * Sends vote or pre-vote requests to all other voters. A real vote request implies that the
+ * candidate voted for itself, so it is sent only after that vote is on disk.
  */
 function requestVotes(
   state: ConsensusState,
@@ -153,8 +153,8 @@ export function stepVoteRequest(state: ConsensusState, request: VoteRequest): vo
 }
 
 /**
- * Leader stickiness: returns whether this member has recently heard from a leader. A leader counts
- * as active itself until its quorum check fails.
+ * Returns whether this member has recently heard from a leader, in which case it ignores vote
+ * requests (leader stickiness). Always true on the leader itself.
  */
 function hasActiveLeader(state: ConsensusState): boolean {
   if (state.phase.role === 'leader') return true;

@@ -119,9 +119,9 @@ function rejectAppend(state: ConsensusState, append: RejectedAppend): void {
 }
 
 /**
- * Handles a commit notification. If the entry matches, the logs match up to it. If it is missing,
- * an append was lost, and the leader must be notified. The leader may be counting on this member's
- * disk for the majority, so the entry is committed here only once it is durable.
+ * Handles the leader's notification that an entry is committed. If the follower lacks that entry,
+ * an append was lost and it responds with a rejection. Otherwise it commits the entry once it is on
+ * its own disk, because the leader may be counting this follower toward the majority.
  */
 export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Commit): void {
   if (state.installing !== undefined) return;
@@ -134,9 +134,10 @@ export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Co
 }
 
 /**
- * Commits the durable part of what the leader's commit message covers. Call it when the durable
- * index advances. A part that ends in an earlier term is not committed: a later leader can replace
- * it even though it is on a majority of disks (thesis 3.6.2).
+ * Advances the follower's commit index toward the index that the leader announced, as far as
+ * entries are on the local disk. Call it when the durable index advances. It does not stop at an
+ * entry of an earlier term, which a later leader could still replace even if a majority stores it
+ * (Raft thesis 3.6.2).
  */
 export function commitAnnouncedIndex(state: ConsensusState): void {
   const { log, announcedCommitIndex, unstable } = state;
@@ -190,7 +191,10 @@ export function stepReadResponse(state: ConsensusState, response: ReadResponse):
   state.outbox.confirmReads(state.forwarded.takeResolved(response.id), response.index);
 }
 
-/** Queues the follower's pending ReadIndex requests to the leader for the next Ready. */
+/**
+ * Adds the follower's pending ReadIndex requests to the outgoing messages for the leader. Called
+ * before each `Ready` (batch of work for the driver) is built.
+ */
 export function prepareFollower(state: ConsensusState): void {
   const { leader, self: from, term, outbox } = state;
   if (leader === undefined || leader === from) return;

@@ -146,8 +146,8 @@ function isPromotion(before: Configuration, after: Configuration, id: MemberId):
 }
 
 /**
- * Returns whether the learner's lag fits into its in-flight window, so that promoting it will not
- * stall the quorum (thesis 4.2.1).
+ * Returns whether a learner is less than one in-flight window (`inflightBytesMax`) behind the
+ * leader, so that promoting it to voter will not stall commits (Raft thesis 4.2.1).
  */
 export function isCaughtUp(state: ConsensusState, leader: Leader, id: MemberId): boolean {
   const { log, options } = state;
@@ -201,8 +201,8 @@ function stepHeartbeatResponse(
 }
 
 /**
- * Marks a follower as active and records the read round that it acknowledged. A round that has not
- * started yet is ignored.
+ * Marks a follower as recently active, and records the latest ReadIndex heartbeat round that it
+ * acknowledged. A round number that the leader has not sent yet is ignored.
  */
 function markActive(state: ConsensusState, progress: Progress, round: number): void {
   progress.recentlyActive = true;
@@ -400,9 +400,9 @@ function replicate(state: ConsensusState, leader: Leader): void {
 }
 
 /**
- * Sends the commit index immediately, even before the follower has acknowledged those entries, so
- * that it can apply them as soon as they are durable instead of a round trip later. Followers
- * without clients get it with the next append or heartbeat.
+ * Sends the commit index to a follower that serves client reads, without waiting for it to
+ * acknowledge those entries. It can then apply them as soon as they are on its disk, one round trip
+ * earlier. Other followers get the commit index with the next append or heartbeat.
  */
 function sendCommitIndex(state: ConsensusState, leader: Leader, { id: to, progress }: Peer): void {
   const { self: from, term, log, commitIndex, unstable, outbox } = state;
@@ -493,8 +493,9 @@ function sendInstallSnapshot(state: ConsensusState, peer: Peer): void {
 }
 
 /**
- * Sends a heartbeat to every follower, including those that are fetching a snapshot. It asserts
- * leadership and carries the current read round. It also restarts the heartbeat timer.
+ * Sends a heartbeat to every follower, including those that are fetching a snapshot, and restarts
+ * the heartbeat timer. Each heartbeat carries the latest ReadIndex round number, so that its
+ * response also confirms pending reads.
  */
 function sendHeartbeats(state: ConsensusState, leader: Leader): void {
   leader.heartbeatDue = false;

@@ -20,7 +20,7 @@ export const RAFT_READS_PENDING_MAX = PENDING_REQUESTS_MAX;
  */
 export const RAFT_FORWARDED_READS_MAX = 4;
 /**
- * Maximum amount by which a message's term may exceed the local term. No cluster holds this many
- * elections, yet such a jump cannot exhaust the term range.
+ * Maximum amount by which a message's term may exceed the local term. No real cluster holds this
+ * many elections, and the limit keeps one corrupt message from exhausting the range of terms.
  */
 export const RAFT_TERM_JUMP_MAX = 2 ** 32;

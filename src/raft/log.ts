@@ -1,7 +1,8 @@
 /**
- * The in-memory Raft log since the trim point, stored as log batches. It looks up terms, finds
- * conflicts and reads ranges. It does not track what is committed or durable, and never decides to
- * truncate. Operations cost time per batch, not per entry.
+ * The in-memory Raft log, stored as batches of entries, starting after the last compacted entry
+ * (the trim point). It looks up terms, finds conflicts and reads ranges. It does not track what is
+ * committed or durable, and never decides to truncate. Operations cost time per batch, not per
+ * entry.
  *
  * Invariant: the batches are contiguous from trimmed.index + 1, and their terms never decrease.
  */
@@ -105,7 +106,7 @@ export class RaftLog {
     return undefined;
   }
 
-  /** Removes the entry at `from` and all later entries. */
+  /** Removes the entry at `fromIndex` and all later entries. */
   truncate(from: Index): void {
     assert(from > this.#trimmed.index, 'cannot truncate trimmed entries');
     while (this.#batches.length > 0 && lastIndexOfBatch(this.#batches.at(-1)!) >= from) {
@@ -129,7 +130,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the entries from `from` to `to`, inclusive. The first and last batch are sliced to fit.
+   * Returns the entries from `fromIndex` to `toIndex`, inclusive. The first and last batch are
+   * sliced to fit.
    */
   read(from: Index, to: Index): LogBatch[] {
     const batches: LogBatch[] = [];
@@ -147,8 +149,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns as many entries from `from` on as fit into `bytesMax`, but at least one. Returns none
-   * if `from` is past the end.
+   * Returns as many entries starting at `fromIndex` as fit into `bytesMax`, but at least one.
+   * Returns none if `fromIndex` is past the end of the log.
    */
   readBounded(from: Index, bytesMax: number): LogBatch[] {
     const last = this.lastIndex;
@@ -170,7 +172,7 @@ export class RaftLog {
     return batches;
   }
 
-  /** Returns the total size of the entries from `from` to `to`, inclusive. */
+  /** Returns the total size of the entries from `fromIndex` to `toIndex`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
     if (from > to) return bytes;
@@ -188,7 +190,7 @@ export class RaftLog {
     return bytes;
   }
 
-  /** Discards the entries up to and including `to`, which must be in the log. */
+  /** Discards the entries up to and including `toIndex`, which must be in the log. */
   trim(to: Index): void {
     const term = this.termAt(to);
     assert(term !== undefined, 'the trim point must be in the log');
@@ -272,7 +274,10 @@ export class Unstable {
     return this.#durableState.term === term && this.#durableState.votedFor === id;
   }
 
-  /** Records that the log was truncated at `from`. */
+  /**
+   * Records that the log entries from `fromIndex` on were removed, so that the next write also
+   * removes them from disk.
+   */
   onTruncated(from: Index): void {
     if (this.#submittedIndex >= from) {
       this.#truncateFrom = asIndex(Math.min(this.#truncateFrom ?? from, from));
@@ -281,7 +286,8 @@ export class Unstable {
   }
 
   /**
-   * Records that the log restarted after the durable `index`. Any retained suffix is written again.
+   * Records that the log now starts after a snapshot installed at `index`. If entries after the
+   * snapshot were kept (`hasSuffix`), they are written to disk again.
    */
   onRestarted(index: Index, hasSuffix: boolean): void {
     this.#clampIndexes(index);
@@ -299,8 +305,8 @@ export class Unstable {
   }
 
   /**
-   * Returns the write for everything that changed since the last call. A change of only the commit
-   * index does not trigger a write.
+   * Returns the next disk write: the entries, truncation, term and vote that changed since the last
+   * call. A change of only the commit index does not trigger a write.
    */
   take(log: RaftLog, hardState: HardState): TakenWrite {
     const token = ++this.#lastToken;
@@ -372,8 +378,8 @@ export function batchCostBytes(logBatch: LogBatch): number {
 }
 
 /**
- * Returns the entries of a batch with from ≤ index ≤ to, sharing its bytes. The range must contain
- * at least one entry.
+ * Returns the entries of a batch from `fromIndex` to `toIndex` inclusive, sharing the batch's
+ * bytes. The range must contain at least one entry.
  */
 export function sliceBatch(logBatch: LogBatch, from: Index, to: Index): LogBatch {
   const skip = Math.max(0, from - logBatch.first);

@@ -29,7 +29,10 @@ export class ConfigurationHistory {
     return this.#records.at(-1)!;
   }
 
-  /** The configuration in effect at the trim point, which a snapshot at that point must carry. */
+  /**
+   * The membership configuration as of the last compacted log entry. A snapshot taken at that entry
+   * must carry it.
+   */
   get base(): Configuration {
     return this.#records[0]!.configuration;
   }

@@ -20,12 +20,15 @@ export class Progress {
   #ackedRound = 0;
   /** True if the follower has responded since the leader's last quorum check. */
   recentlyActive = false;
-  /** The highest commit index that was sent to the follower and that it could use. */
+  /**
+   * The highest commit index sent to the follower, capped at the last entry that was sent to it.
+   */
   sentCommit: Index = NO_INDEX;
   /** True if clients read from this follower, so that it is notified of new commits immediately. */
   hasReaders = true;
   /**
-   * True if an append must be sent even without entries, because the follower may have missed some.
+   * True if the leader must send an append even if it has no new entries, to detect whether the
+   * follower lost an earlier append.
    */
   needsEmptyAppend = false;
   /** In snapshot mode: the ticks since InstallSnapshot was last sent. */
@@ -113,9 +116,10 @@ export class Progress {
   }
 
   /**
-   * Handles the rejection of an append that followed the given index. `hintIndex` is the next
-   * guess. It may be below the match index, if the follower came back from a damaged log with fewer
-   * entries. A stale rejection costs at most one probe.
+   * Handles a follower's rejection of the append whose previous entry was `rejectedIndex`, and
+   * moves the next index back. `hintIndex` is where the logs may still match. It can be below the
+   * match index if the follower lost entries to disk damage. A stale rejection costs at most one
+   * extra probe.
    */
   rejected(rejected: Index, hintIndex: Index): void {
     if (this.#mode === 'replicate' && rejected >= this.#matchIndex) {

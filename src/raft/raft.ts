@@ -239,8 +239,8 @@ export class Raft {
   }
 
   /**
-   * Records that peers remember a vote from this member in a term that its disk does not. The
-   * recipient is unknown, so the member must not vote again in that term.
+   * Marks this member as having voted in `term`, when peers remember such a vote but its own disk
+   * has lost it. Whom it voted for is unknown, so it must not vote again in that term.
    */
   assumeVotedIn(term: Term): void {
     const state = this.#state;
@@ -280,8 +280,8 @@ export class Raft {
     for (const message of state.unstable.markDurable(token)) {
       if (message.term === state.term) state.outbox.send(message);
     }
-    // Commit first, because a member that becomes leader below counts its uncommitted bytes at that
-    // moment.
+    // Advance the commit index before counting the own vote below. That vote can make this member
+    // the leader, which then computes its uncommitted bytes from the commit index.
     commitAnnouncedIndex(state);
     if (state.unstable.isVoteDurable(state.term, state.self)) voteForSelf(state);
     advance(state);

@@ -1,9 +1,8 @@
 /**
- * Linearizable reads with ReadIndex (thesis 6.4). The leader numbers its confirmation rounds within
- * a term. A round records the commit index *before* it is sent, and any response with its number or
- * a higher one acknowledges it. One round is in flight at a time, and reads that arrive meanwhile
- * form the next. A follower batches many reads into one request to the leader, under an id that is
- * never reused (build rule R8).
+ * Linearizable reads with ReadIndex (Raft thesis 6.4). The leader records its commit index, then
+ * confirms that it is still the leader with a numbered round of heartbeats. One round is in flight
+ * at a time, and reads that arrive meanwhile wait for the next. A follower batches many reads into
+ * one request to the leader, under an id that is never reused (build rule R8).
  */
 
 import type { Random } from '../lib/environment.js';
@@ -22,14 +21,23 @@ interface Round {
   readonly tickets: readonly ReadTicket[];
 }
 
-/** The leader's side of ReadIndex. Each period of leadership has its own instance. */
+/**
+ * The leader's side of ReadIndex: batches reads and confirms leadership for each batch with a round
+ * of heartbeats. A new object is created each time this member becomes leader.
+ */
 export class ReadRounds {
-  /** Round numbers start at 1, because round 0 in a message acknowledges nothing. */
+  /**
+   * The number of the latest leadership confirmation round for ReadIndex. Numbers start at 1,
+   * because 0 in a message means that no round is acknowledged.
+   */
   #latestRound = 1;
   #inflight: Round | undefined;
   #waiting: ReadTicket[] = [];
 
-  /** The latest round that was started. It is sent with every append and heartbeat. */
+  /**
+   * The number of the latest leadership confirmation round for ReadIndex. It is sent with every
+   * append and heartbeat, and followers echo it.
+   */
   get latestRound(): number {
     return this.#latestRound;
   }
@@ -73,11 +81,11 @@ export class ReadRounds {
 interface ReadBatch {
   readonly ids: readonly number[];
   /**
-   * The ids of all attempts for this batch. A response to any of them is valid, because each was
-   * sent after the reads arrived.
+   * The ids of all ReadIndex requests sent for this batch, including retries. A response to any of
+   * them is valid, because each was sent after the batch's reads arrived.
    */
   readonly requestIds: number[];
-  /** The ticks since the last attempt. */
+  /** The number of ticks since this batch's ReadIndex request was last sent. */
   ticks: number;
   isOverdue: boolean;
 }

@@ -57,8 +57,8 @@ export interface Leader {
   readonly progress: Map<MemberId, Progress>;
   readonly reads: ReadRounds;
   /**
-   * The highest commit index sent to any follower. A follower may serve it to clients before the
-   * leader knows that it is committed.
+   * The highest index that the leader has told any follower to commit once it is on that follower's
+   * disk. It can exceed the leader's own commit index, so linearizable reads must wait for it.
    */
   announcedIndex: Index;
   heartbeatTicks: number;
@@ -71,9 +71,9 @@ export interface Leader {
 }
 
 /**
- * A member's health for Raft. A `sick` member has a slow or failing disk: it votes and acknowledges
- * entries, but never campaigns. A `quarantined` member had a damaged log: it does not vote either,
- * because it may have lost entries that it once acknowledged.
+ * A member's health for Raft. A `stalled` member has a slow or failing disk: it votes and
+ * acknowledges entries, but never campaigns. A `quarantined` member had a damaged log: it does not
+ * vote either, because it may have lost entries that it once acknowledged.
  */
 export type RaftHealth = 'healthy' | 'stalled' | 'quarantined';
 
@@ -116,17 +116,23 @@ export interface ConsensusState {
    */
   electionTimeout: number;
   /**
-   * True if the leader closed its connection and redialing failed. This ends leader stickiness
-   * immediately.
+   * True if the leader closed its connection and reconnecting failed. This member then grants votes
+   * without waiting for the election timeout.
    */
   leaderLost: boolean;
-  /** The ticks until the fast campaign that follows the loss of the leader. */
+  /**
+   * The ticks left until this member starts an early election because the leader is known to be
+   * down. Undefined if none is scheduled.
+   */
   fastCampaignTicks: number | undefined;
-  /** The term in which this member last ran a fast campaign. Only one is allowed per term. */
+  /**
+   * The term in which this member last started an early election because the leader was down. Only
+   * one is allowed per term.
+   */
   fastCampaignTerm: Term | undefined;
   /**
-   * A pre-vote request that was ignored because of leader stickiness. It is processed if the leader
-   * turns out to be down.
+   * A pre-vote request that was ignored because the leader still seemed alive. It is processed if
+   * the leader turns out to be down.
    */
   ignoredRequest: VoteRequest | undefined;
   /** The snapshot that is being fetched. Appends are ignored until it is installed. */
@@ -271,7 +277,8 @@ export function truncateLog(state: ConsensusState, from: Index): void {
   state.log.truncate(from);
   state.configurations.truncate(from);
   state.unstable.onTruncated(from);
-  // The remaining entries may be of an earlier term, which the promise did not cover on their own.
+  // Forget the commit index that the leader announced if that entry was truncated. The announcement
+  // does not make the remaining entries committed, because they may be from an earlier term.
   if (from <= state.announcedCommitIndex) state.announcedCommitIndex = NO_INDEX;
 }
 
@@ -291,8 +298,8 @@ export interface RaftLimits {
 export interface InitialState {
   readonly hardState: HardState;
   /**
-   * The snapshot at the trim point, with the base configuration. At bootstrap it has index 0, term
-   * 0 and the initial members.
+   * The snapshot after which the stored log begins, with the membership configuration at that
+   * point. In a new cluster it has index 0, term 0 and the initial members.
    */
   readonly snapshot: SnapshotMeta;
   /** The durable log batches after the trim point. */
@@ -425,8 +432,8 @@ class Outbox {
 }
 
 /**
- * Returns whether a new acknowledgement makes the previous one redundant, because it covers at
- * least the same index and round.
+ * Returns whether a new append acknowledgement makes the previously queued one redundant, because
+ * it covers at least the same log index and ReadIndex round.
  */
 function supersedes(next: AppendResponse, last: RaftMessage): boolean {
   return (

@@ -54,8 +54,9 @@ function getServiceDefinition<Name extends keyof Services & string>(name: Name):
 /** The trailer in which a failed call carries its ErrorDetail. */
 export const ERROR_TRAILER = 'rollcall-error-bin';
 /**
- * The metadata header that carries the cluster epoch. In a response, it is the member's epoch; in a
- * request, it is the epoch that the request's revisions belong to.
+ * The gRPC metadata header that carries the cluster epoch, which identifies the cluster's history
+ * and changes on a restore. In a response, it is the member's epoch; in a request, it is the epoch
+ * that the request's revisions belong to.
  */
 export const HISTORY_HEADER = 'rollcall-cluster-epoch';
 /**

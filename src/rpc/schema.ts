@@ -110,10 +110,9 @@ function resolveType(type: protobuf.Type): void {
 type CodegenFactory = (scope: object) => never;
 
 /**
- * Replaces `Type.setup` of protobufjs, which generates and compiles five functions per type at
- * once. Only the encoder and decoder are compiled here. The other three serve JSON conversion and
- * validation that we do ourselves, and compiling them delayed the first registration of a new
- * process by 5%.
+ * Replacement for protobufjs's `Type.setup` that compiles only a type's encoder and decoder. The
+ * original also compiles three conversion and validation functions that are rarely needed here,
+ * which made a new process's first registration 5% slower.
  */
 function compileEncoderAndDecoder(this: protobuf.Type): protobuf.Type {
   const types = this.fieldsArray.map((field) => field.resolve().resolvedType);

@@ -57,8 +57,8 @@ export class Core {
   /** Start time of the latest event-loop iteration. */
   #iterationStartMs = 0;
   /**
-   * True while effects are being collected. Wake-ups are unnecessary then, because
-   * `respondToClients` follows.
+   * True while the core is collecting its pending disk writes and messages. Components need not
+   * request another event-loop iteration then, because `respondToClients` runs right afterwards.
    */
   #isSettling = false;
   #sessionTickMs: number;
@@ -139,7 +139,7 @@ export class Core {
     });
   }
 
-  // ---- Inputs ----
+  // Inputs to the core: client connections, timer ticks, peer messages and installed snapshots.
 
   attach(options: AttachOptions, sink: Sink): Attachment {
     const { clients } = this.parts;
@@ -170,8 +170,8 @@ export class Core {
 
   #sessionTick(nowMs: number): void {
     const { leading, clients } = this.parts;
-    // Report before the leader's tick, so that a leader's own report is confirmed together with the
-    // others.
+    // Send the session reports before running the leader's duties, so that a leader confirms its
+    // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
     leading.tick();
     clients.ticker.sessionTick(nowMs);
@@ -200,7 +200,10 @@ export class Core {
     for (const id of this.peers.others) this.parts.outgoing.send(id, status);
   }
 
-  /** On a leader with peers: proposes digest markers, at which the members compare their states. */
+  /**
+   * On a leader with peers, periodically proposes a marker log entry. When members apply it, they
+   * compare hashes of their state to detect divergence.
+   */
   #proposeDigestMarker(nowMs: number): void {
     const { raft, peers, digestMarkers } = this.parts;
     if (!raft.isReady || peers.others.length === 0) return;
@@ -227,8 +230,8 @@ export class Core {
   #receiveFromUnconfigured(from: MemberId, messages: readonly PeerMessage[]): void {
     const { raft } = this.parts;
     if (raft.committedConfiguration.removed?.includes(from)) return;
-    // Check once per batch: a leader's last message may end its leadership, and arrives together
-    // with its response to the request that caused this.
+    // Check whether the sender is the leader once for the whole batch. One of its messages may end
+    // its leadership, and a response later in the same batch must still be processed.
     const isFollowed = raft.leader === from;
     if (raft.leader !== undefined && !isFollowed) return;
     for (const message of messages)
@@ -264,7 +267,8 @@ export class Core {
     this.parts.leadership.transferLeadership();
   }
 
-  // ---- Effects ----
+  // Outputs of the core: the disk writes, peer messages and client responses that `member.ts` must
+  // perform.
 
   /**
    * Processes the inputs and returns the effects. Must be called at the end of every event-loop
@@ -292,8 +296,8 @@ export class Core {
     while (applier.hasMore && this.#nowMs < sliceEndMs);
     raft.applied(this.tree.revision);
     if (applier.hasMore || writeAdmission.canAdmit) this.#options.wake();
-    // Leave newly admissible writes to the next iteration, so that they are batched with those that
-    // arrive until then.
+    // Do not propose queued writes now, even if applying freed capacity for them. They wait for the
+    // next event-loop iteration, to be batched with the writes that arrive until then.
     return this.#collectEffects(leadership.syncWithRaft());
   }
 
@@ -339,8 +343,8 @@ export class Core {
   }
 
   /**
-   * Returns the final effects of a member that fences itself: no more responses or disk writes, and
-   * leadership is transferred.
+   * Returns the last messages to send before this member stops serving because its state is corrupt
+   * (fencing). It hands over leadership, and makes no more disk writes or client responses.
    */
   #fence(fence: DigestMismatch): Effects {
     const { leadership, raft, outgoing } = this.parts;
@@ -415,7 +419,10 @@ export interface Effects {
    * `installFailed`.
    */
   readonly install: Ready['install'];
-  /** If true, delete the quarantine record and then call `quarantineLifted`. */
+  /**
+   * If true, the member has refetched its lost data: delete the quarantine record from disk, then
+   * call `quarantineLifted`.
+   */
   readonly liftQuarantine: boolean;
   /** If set, this member's state is corrupt: it must stop and restart in quarantine. */
   readonly fence: DigestMismatch | undefined;
@@ -572,7 +579,10 @@ function createMembershipComponents(
   return { memberChanges, membershipForwarder };
 }
 
-/** Creates the components that depend on none that `createComponents` creates later. */
+/**
+ * Creates the member's lowest-level components, such as Raft, the peer table and the write queue.
+ * The rest of `createComponents` builds on them.
+ */
 function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock } = options;
   const state = { tree: options.tree };

@@ -61,8 +61,8 @@ export function describeIgnoredInitialMembers(
   );
   const canCompare = initialMembers.length > 0 && initialConfiguration.voters.length > 0;
   if (clusterEpoch === undefined || !canCompare) return undefined;
-  // Compare only names. Changed addresses do take effect: a member announces its own, and searches
-  // for missing peers at theirs.
+  // Compare only member names, by substituting the configured addresses. An address change is not
+  // ignored and needs no warning: members announce their own address and probe the configured ones.
   const originalMembers = initialConfiguration.voters.map(
     (voter) => initialMembers.find((member) => member.name === voter.name) ?? voter,
   );

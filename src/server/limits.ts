@@ -1,10 +1,10 @@
 /** Limits of a member, each with the reason for its value. */
 
-// ---- The tree ----
+// ---- Limits on reads of the node tree ----
 /** Maximum number of point reads in one batch, which takes a few milliseconds to serve. */
 export const POINT_READS_MAX = 10_000;
 
-// ---- Sessions ----
+// ---- Limits on session heartbeats and expiry ----
 /** Streams become STALE when the leader's last confirmation is older than this (contract 8). */
 export const CONFIRMATION_AGE_MS_MAX = 1_500;
 /**
@@ -52,18 +52,18 @@ export const DIGESTS_RETAINED = 8;
  */
 export const DIGEST_MISMATCH_WAIT_MS = 1_000;
 /**
- * Minimum time between two digest markers triggered by a connecting peer, so that flapping links
- * cannot fill the log.
+ * Minimum time between two state digest comparisons triggered by a connecting peer. Each comparison
+ * writes a log entry, so flapping links could otherwise fill the log.
  */
 export const DIGEST_MIN_INTERVAL_MS = 250;
 /**
- * Maximum number of in-process restarts of a fenced member within FENCINGS_WINDOW_MS. After that,
- * the process exits.
+ * Maximum number of in-process restarts within FENCINGS_WINDOW_MS of a member that stopped because
+ * its state differed from the majority's. After that, the process exits.
  */
 export const FENCINGS_MAX = 3;
 export const FENCINGS_WINDOW_MS = 600_000;
 
-// ---- A member ----
+// ---- Limits on a member's requests, log and event history ----
 /** Approximate memory overhead of a pending request in addition to its body. */
 export const PENDING_REQUEST_BYTES = 512;
 /**
@@ -72,8 +72,9 @@ export const PENDING_REQUEST_BYTES = 512;
  */
 export const INFLIGHT_WRITE_BYTES_MAX = 2 * 1024 * 1024;
 /**
- * Maximum in-flight write bytes per quota key; one larger write is allowed. Other clients wait
- * while every disk writes these bytes, and a full megabyte takes tens of milliseconds.
+ * Maximum bytes of in-flight writes per client (token, certificate or source address); a single
+ * larger write is still allowed. It is small because other clients wait while these bytes are
+ * written to disk, and a megabyte takes tens of milliseconds.
  */
 export const CLIENT_INFLIGHT_WRITE_BYTES_MAX = 512 * 1024;
 /**
@@ -88,11 +89,15 @@ export const CALLS_MAX = 250_000;
  */
 export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
 /**
- * A write of at least this size that the access rules deny is logged without its body. For smaller
- * writes, the body costs less than a second log entry.
+ * Minimum size at which a write is authorized before replication, so that a denied write is
+ * appended to the Raft log without its body. For smaller writes, replicating the body costs less
+ * than the extra log entry that this may need.
  */
 export const AUTHZ_PRECHECK_BYTES_MIN = 1024;
-/** Maximum drain wait, so that a very slow poller cannot delay every rolling deploy. */
+/**
+ * Maximum time that a draining instance is told to wait for clients to notice the drain, so that
+ * one slowly polling client cannot delay every rolling deploy.
+ */
 export const DRAIN_WAIT_MS_MAX = 20_000;
 /**
  * Maximum number of polled services whose propagation delay a member reports to its peers, twice a
@@ -125,13 +130,13 @@ export const CHECKPOINT_HELD_LOG_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum time that synchronous work may run before yielding to the event loop. */
 export const SLICE_MS_MAX = 10;
 /**
- * Maximum number of bulk change events that a member retains (about 1 KB each): hours of activity
- * in a busy cluster.
+ * Maximum number of bulk change events (groups of instances that joined or left together) that a
+ * member retains. At about 1 KB each, they cover hours of activity in a busy cluster.
  */
 export const BULK_CHANGE_EVENTS_MAX = 1_000;
 /**
- * Maximum number of departed instances whose bulk change event a member tracks (about 100 bytes
- * each). At least the most recent half of this number is always retained.
+ * Maximum number of deregistered instances for which a member remembers the event in which they
+ * left (about 100 bytes each). At least the most recent half of this number is always retained.
  */
 export const TRACKED_DEPARTED_INSTANCES_MAX = 50_000;
 /**
@@ -142,8 +147,8 @@ export const REPLAYED_DEPARTURES_MAX = 2_000;
 /** Maximum number of leader change events that a member retains. */
 export const LEADER_EVENTS_MAX = 200;
 /**
- * Maximum number of instances of a bulk change that are inspected individually (a few microseconds
- * each). Further instances are sampled.
+ * Maximum number of instances, in a group that joined or left together, that are each inspected for
+ * common attributes such as the zone (a few microseconds each). Further instances are sampled.
  */
 export const BULK_CHANGE_SAMPLE_MAX = 1_000;
 /**
@@ -181,8 +186,9 @@ export const CALLS_BYTES_MAX = 32 * 1024 * 1024;
  */
 export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
 /**
- * Identities whose reports on a split service a member keeps for each step, at up to 3 KiB each.
- * Reports of further identities do not count towards the split.
+ * Maximum number of reporting clients whose call statistics a member keeps for each step of a
+ * traffic split (up to 3 KiB each). Reports from further clients are ignored in the canary
+ * analysis.
  */
 export const SPLIT_REPORTERS_MAX = 256;
 /**
@@ -191,7 +197,7 @@ export const SPLIT_REPORTERS_MAX = 256;
  */
 export const CALL_COUNTS_SHARED_MAX = 256;
 
-// ---- Messages ----
+// ---- Limits on membership and messages between members ----
 /**
  * Maximum number of pending membership requests per member. Operators and joining members each send
  * one at a time.
@@ -213,7 +219,10 @@ export const LEARNERS_MAX = 128;
  * behind that the others ignore it anyway.
  */
 export const REMOVED_MEMBERS_MAX = 1024;
-/** Maximum number of joining members with barred names that wait for an operator's approval. */
+/**
+ * Maximum number of join requests that wait for an operator's approval because the member's name
+ * was barred from the cluster.
+ */
 export const PENDING_JOINS_MAX = 64;
 /**
  * Maximum bytes of forwarded writes per member that a new leader buffers until it accepts writes.
@@ -221,7 +230,7 @@ export const PENDING_JOINS_MAX = 64;
  */
 export const EARLY_FORWARDS_BYTES_MAX = 16 * 1024 * 1024;
 
-// ---- Backups ----
+// ---- Limits on backup and restore ----
 /**
  * Bytes of rows that a member reads and checksums in one chunk of a backup (a few milliseconds of
  * work).
@@ -237,7 +246,7 @@ export const BACKUP_START_TIMEOUT_MS = 30_000;
 /** Bytes of rows that a restore writes in one batch. The next batch is read in the meantime. */
 export const RESTORE_BATCH_BYTES = 2 * 1024 * 1024;
 
-// ---- Raft ----
+// ---- Limits on watches ----
 /** Maximum number of watches per member (about 500 bytes each). */
 export const WATCHES_MAX = 1_000_000;
 /**

@@ -1,7 +1,7 @@
 /**
- * Starts and supervises a member. A member that fences itself because its state differs from the
- * majority's is restarted in the same process, at the same addresses, and refetches its state. It
- * is not restarted after repeated fencing or any other failure.
+ * Starts and supervises a member. A member that stops serving (fences itself) because its state
+ * differs from the majority's is restarted in the same process, at the same addresses, and fetches
+ * the state again. It is not restarted after repeated fencing or any other failure.
  */
 import { VERSION } from '../gen/version.js';
 import type { Logger, Time } from '../lib/environment.js';
@@ -137,9 +137,9 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
 }
 
 /**
- * Configuration of a member. `bootMember` uses it to start storage, cluster bootstrap, consensus
- * and the protocol servers in that order; shutdown runs in reverse. The startup code only builds
- * the object graph and contains no policy.
+ * Configuration of a member (one Rollcall server process): its name, data directory, addresses,
+ * peer authentication and protocol servers. `bootMember` uses it to start storage, cluster
+ * bootstrap, consensus and the protocol servers, in that order.
  */
 export interface MemberConfig {
   readonly name: string;
@@ -224,8 +224,8 @@ const LEADER_TRANSFER_TIMEOUT_MS = 1_000;
 const LISTENER_CLOSE_TIMEOUT_MS = 2_000;
 
 /**
- * Boots the member once and resolves when it is serving. On first start, this waits for cluster
- * bootstrap.
+ * Starts the member's storage, consensus and protocol servers, and resolves when it is serving. On
+ * first start, this waits for cluster bootstrap.
  */
 async function bootMember(config: MemberConfig, shared: ProcessResources): Promise<MemberRuntime> {
   const storage = await openStorage(config.dataDir, {
@@ -409,8 +409,8 @@ async function joinIfNeeded(
   const { endedBy, ...identity } = storage.identity!;
   const isFinal = endedBy !== undefined || isRollcallError(failure, 'WRONG_CLUSTER');
   if (!isFinal || !member.hasNoData()) throw failure;
-  // Reset the identity so that the member can join the successor cluster. This is safe only because
-  // it has no data.
+  // Clear the cluster ID, so that the member can join the cluster that replaced the one it was
+  // joining. This is safe only because the member has no data.
   await storage.writeIdentity({
     ...identity,
     clusterEpoch: undefined,
@@ -561,8 +561,8 @@ function getPeerAuthMode({ joinSecret, tls }: MemberConfig): PeerAuthMode {
 }
 
 /**
- * Time allowed for announcing an outdated build. It covers one dial and response, and is short
- * because a supervisor is waiting.
+ * Time that a member with an outdated build spends notifying its peers of its version before it
+ * exits. It allows for one connection attempt, and is short so that the exit is not delayed.
  */
 const ANNOUNCE_TIMEOUT_MS = 1_000;
 

@@ -28,8 +28,8 @@ export class MemberForwarder implements MemberForwarding {
   readonly #deps: MemberForwarderDeps;
   #respond: ForwardedRequestHandler | undefined;
   /**
-   * Forwarded requests in flight, limited per quota key because any client with a role may send
-   * them.
+   * Forwarded requests in flight. They are limited per client, because any client with a role may
+   * send them.
    */
   readonly #inFlight = new SharedBudget(FORWARDED_REQUESTS_MAX);
 

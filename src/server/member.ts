@@ -1,8 +1,8 @@
 /**
- * Runs a `Core`: performs its effects on the log, the transport and the client sinks, and feeds the
- * results back as inputs. All inputs of one event-loop iteration are processed together, so
- * everything that arrives during one disk write shares the next (group commit). All I/O is
- * injected, so the simulator runs this same class.
+ * Runs the deterministic `Core` of a member: performs the I/O that it requests (log writes, peer
+ * messages and client responses), and feeds the results back as inputs. All inputs of one
+ * event-loop iteration are processed together, so writes that arrive during one disk write share
+ * the next one (group commit). All I/O is injected, so the simulator runs this same class.
  */
 
 import type { Logger, Random, Time } from '../lib/environment.js';
@@ -57,8 +57,9 @@ interface MemberDeps {
   /** Free space monitor. Omitted if the member has no disk. */
   readonly diskSpace?: Pick<DiskSpace, 'usage'>;
   /**
-   * Durably records that the current cluster epoch was superseded, so that no later boot serves it.
-   * Omitted if the member cannot restart.
+   * Records on disk that this member's cluster was replaced by a recovered or restored one (a later
+   * cluster epoch), so that it never serves the old data after a restart. Omitted if the member
+   * cannot restart.
    */
   readonly recordEpochSuperseded?: (laterEpoch: ClusterEpoch) => Promise<unknown>;
 }
@@ -132,7 +133,7 @@ export class Member implements Service, TransportHandler {
     this.#wake();
   }
 
-  // ---- Service ----
+  // ---- Implementation of `Service`, the API that protocol adapters call ----
 
   attach(options: AttachOptions, sink: Sink): Attachment {
     return this.core.attach(options, sink);
@@ -228,7 +229,7 @@ export class Member implements Service, TransportHandler {
     return streamBackupBlocks({ ...this.#deps, service: this, serve });
   }
 
-  // ---- TransportHandler ----
+  // ---- Implementation of `TransportHandler`, the callbacks for peer connections ----
 
   receive(from: MemberId, messages: readonly PeerMessage[]): void {
     this.#handleInput(() => this.core.receive(from, messages));
@@ -243,8 +244,9 @@ export class Member implements Service, TransportHandler {
   }
 
   /**
-   * Stops the member permanently because its cluster epoch was superseded. Its data is left
-   * untouched, because it may contain writes that the cluster lost.
+   * Stops the member permanently because its cluster was replaced by a recovered or restored one (a
+   * later cluster epoch). Its data is left untouched, because it may contain writes that the new
+   * cluster lacks.
    */
   onSuperseded(laterEpoch: ClusterEpoch): void {
     if (this.#isStopped) return;
@@ -260,8 +262,10 @@ export class Member implements Service, TransportHandler {
   getPeerRecord = (peer: MemberId) => this.core.peers.getPeerRecord(peer);
 
   /**
-   * Checks what a peer recorded about this member, and fences it if its disk lost data. Missing
-   * entries are expected in quarantine, but a lost vote is restored in any case.
+   * Compares this member's disk with the term and log index that a peer remembers for it, and stops
+   * serving (fences) if the disk has lost data. A member that is already quarantined is expected to
+   * lack entries and is not stopped. In every case the remembered term is restored, so that the
+   * member cannot vote twice in it.
    */
   onPeerRecord(record: RememberedProgress): void {
     if (record.isRemoved) return this.#stopAfterRemoval();
@@ -292,7 +296,7 @@ export class Member implements Service, TransportHandler {
     return this.#deps.checkpointer.serve(request, (reason) => this.#fence(reason), bytesMax);
   };
 
-  // ---- Lifecycle ----
+  // ---- Leadership transfer and shutdown ----
 
   /**
    * Transfers leadership. Resolves when this member is no longer the leader, or after `timeoutMs`.
@@ -310,7 +314,7 @@ export class Member implements Service, TransportHandler {
     this.#stopTicking();
   }
 
-  // ---- Event loop steps ----
+  // ---- Input processing, batched per event-loop iteration ----
 
   #wake(): void {
     if (this.#isStepScheduled || this.#isStopped) return;
@@ -329,7 +333,10 @@ export class Member implements Service, TransportHandler {
     });
   }
 
-  /** Feeds an input to the core, and schedules a step at the end of this event-loop iteration. */
+  /**
+   * Runs a function that feeds an input to the member's core, and schedules the resulting I/O for
+   * the end of this event-loop iteration.
+   */
   #handleInput(input: () => void): void {
     this.#runOrStop(() => {
       input();
@@ -380,7 +387,8 @@ export class Member implements Service, TransportHandler {
     }
     this.#runOrStop(() => this.core.raft.persisted(persist.token));
     this.#switchToInstalledState();
-    // Run the step immediately; it also processes any other inputs that have arrived.
+    // Process the result of the completed write now, together with any other pending inputs,
+    // instead of waiting for the next event-loop iteration.
     this.#isStepScheduled = true;
     this.#runStep();
   }

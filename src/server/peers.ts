@@ -63,8 +63,8 @@ export class Peers {
    */
   readonly #applied = new Map<MemberId, Index>();
   /**
-   * Addresses at which members responded unexpectedly. Each is kept until that member reports its
-   * address itself.
+   * Addresses at which members were found that differ from their known ones. An entry is kept until
+   * that member reports its own address in a status message.
    */
   readonly #discoveredAddresses = new Map<MemberId, string>();
   /**
@@ -97,8 +97,9 @@ export class Peers {
 
   /**
    * The members to connect to: all configured peers at their last reported address, plus the
-   * current leader if it is not configured here yet. A voter whose address a replacing learner now
-   * uses is omitted; if it returns, it dials in.
+   * current leader if it is not in the local configuration yet. A voter is omitted if its
+   * replacement (a learner) now uses its address; should that voter return, it connects to this
+   * member itself.
    */
   get #linkTargets(): readonly ConfiguredMember[] {
     const { configuration, leader } = this.#raft;
@@ -120,8 +121,8 @@ export class Peers {
   }
 
   /**
-   * Returns a peer's best known address. If that is now this member's address, the two may have
-   * swapped, so this member's old address is tried.
+   * Returns a peer's best known address. If this member now uses that address itself, the two may
+   * have swapped addresses, so this member's previous address is returned instead.
    */
   #resolveAddress({ id, peerAddress: configured }: ConfiguredMember): string {
     const address = this.#discoveredAddresses.get(id) ?? this.#reportedAddress(id) ?? configured;
@@ -197,8 +198,9 @@ export class Peers {
   }
 
   /**
-   * Returns the term and committed index that a peer's disk must contain when it reconnects. This
-   * is kept only in memory and is lost when this member restarts.
+   * Returns the term and committed index that a peer is known to have persisted, so that it can
+   * detect a stale disk when it reconnects. The record is kept only in memory and is lost when this
+   * member restarts.
    */
   getPeerRecord(id: MemberId): RememberedProgress {
     const { followers, commitIndex } = this.#raft;
@@ -350,8 +352,9 @@ export class SlowReaders implements PollerTracker {
   }
 
   /**
-   * Returns the entries for this member's status message: the slowest services by name, plus one
-   * unnamed entry that covers the rest.
+   * Returns the polling delays to send in this member's status message: one entry for each service
+   * with the slowest polling clients, plus one entry with an empty name that covers all other
+   * services.
    */
   toStatusEntries(): readonly PollerDelay[] {
     for (const [service, slowest] of this.#slowest)

@@ -32,7 +32,10 @@ export interface ProtocolContext {
   /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
   readonly registry: { readonly contentType: string; metrics(): Promise<string> };
   readonly logger: Logger;
-  /** The member's clock. Adapters read no other; only socket timeouts use Node's timers. */
+  /**
+   * The member's clock. Protocol adapters must use it for all timing except socket timeouts, which
+   * use Node's timers.
+   */
   readonly time: Time;
   /** Hash of the owner token in the data directory. Omitted if there is no owner token. */
   readonly ownerHash?: string | undefined;

@@ -42,7 +42,10 @@ interface PageParams<After = string> {
 }
 
 interface RoutingParams {
-  /** Also asks for the effective weights of the instances that match the filter. */
+  /**
+   * If set, the result also includes the effective load balancing weights of the instances that
+   * match the filter.
+   */
   readonly effective?: { readonly filter: InstanceFilter | undefined };
 }
 
@@ -70,16 +73,29 @@ export type Query =
   | (PageParams & { readonly type: 'services' })
   | ServiceQuery<'service'>
   /**
-   * The overrides of a service, or of all services if `service` is empty. `after` is "service/id".
+   * A query for the operator overrides (drains and blocks) of a service, or of all services if
+   * `service` is empty. The page cursor `after` has the form "service/id".
    */
   | (ServiceQuery<'overrides'> & PageParams)
-  /** A service's suspects, sorted by ID. `after` is an instance ID. */
+  /**
+   * A query for a service's suspects (timed-out instances that may still be alive), sorted by ID.
+   * The page cursor `after` is an instance ID.
+   */
   | (ServiceQuery<'suspects'> & PageParams)
-  /** The departures of an instance, or of all instances of the service if `id` is empty. */
+  /**
+   * A query for the deregistration records of an instance, or of all instances of the service if
+   * `id` is empty.
+   */
   | (ServiceQuery<'departures'> & { readonly id: string })
-  /** The TTL registration with this id. Internal: no adapter passes the result to a client. */
+  /**
+   * A query for the TTL-based registration of the instance with this ID. For internal use: the
+   * result is never returned to a client.
+   */
   | (ServiceQuery<'ttlClaim'> & { readonly id: string })
-  /** Departures from all services whose ID or address contains `find`, newest first. */
+  /**
+   * A search for deregistered instances, in all services, whose ID or address contains `find`.
+   * Results are newest first.
+   */
   | { readonly type: 'findDepartures'; readonly find: string }
   | (PageParams<SessionId> & { readonly type: 'sessions' })
   /** One session and the paths of its nodes. */
@@ -127,7 +143,10 @@ export type QueryResult =
       /** Undefined if the parent does not exist. */
       readonly nodes: readonly TreeNode[] | undefined;
       readonly more: boolean;
-      /** The effective instances of the whole service by id, if routing may change the list. */
+      /**
+       * Effective load balancing weight by instance ID, for the whole service. Present only if
+       * routing rules can alter the instance list.
+       */
       readonly weights?: ReadonlyMap<string, number>;
     }
   | {
@@ -175,7 +194,10 @@ export type QueryResult =
   | { readonly type: 'service'; readonly service: ServiceView }
   | (PagedResult & { readonly type: 'overrides'; readonly overrides: readonly InstanceOverride[] })
   | (PagedResult & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
-  /** `claim` is undefined if the id is free, or registered in another way. */
+  /**
+   * Result of a TTL registration lookup. `claim` is undefined if the instance ID is not registered,
+   * or is registered without a TTL.
+   */
   | { readonly type: 'ttlClaim'; readonly claim: TtlClaim | undefined }
   /** The matching departures, oldest first. */
   | { readonly type: 'departures'; readonly departures: readonly Departure[] }
@@ -203,13 +225,16 @@ export type QueryResult =
       readonly verdict: AuthorizationResult;
       readonly mode: AccessMode;
     }
-  /** Permission denied. `what` is the unreadable path or a description of the missing grant. */
+  /** Permission denied. `subject` is the unreadable path or a description of the missing grant. */
   | { readonly type: 'denied'; readonly subject: string };
 
 export interface TtlClaim {
   readonly node: TreeNode;
   readonly session: TtlSession;
-  /** The addresses of the id's earlier registrations that are still on record. */
+  /**
+   * Addresses under which this instance ID was registered earlier, as far as they are still
+   * recorded.
+   */
   readonly formerAddresses: readonly string[];
 }
 

@@ -55,8 +55,8 @@ export interface Service {
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): CallStatsResponse;
   /**
-   * Whether the effective instances of a service are the registered ones, and it has had no split
-   * at the revision `since` or later. A sink may call it.
+   * Returns true if routing leaves the service's registered instances unchanged, and the service
+   * has had no traffic split since revision `since`. Safe to call from within a `Sink` callback.
    */
   isUnrouted(
     request: RoutingQuery,
@@ -64,8 +64,8 @@ export interface Service {
   ): boolean;
   /**
    * Returns the cluster events that this member saw since `from` (milliseconds since the Unix
-   * epoch). If `instance` ("service/id") is given, returns only the bulk change in which it last
-   * left, naming only that instance.
+   * epoch). If `instance` ("service/id") is given, returns only the event that records that
+   * instance's most recent deregistration.
    */
   timeline(from: number, instance?: string): RecentEvents;
   /**
@@ -92,7 +92,10 @@ export interface RoutingQuery {
 
 /** Tracks clients that poll services, and therefore see changes only after a delay. */
 export interface PollerTracker {
-  /** Records a poll of the service by a client that will see a change made now after `needsMs`. */
+  /**
+   * Records that a client polled the service. `needsMs` is how long that client will take to notice
+   * a change made now.
+   */
   recordPoll(service: string, needsMs: number): void;
   /**
    * Returns how long a server of the service should wait between starting to drain and
@@ -127,7 +130,9 @@ export interface ForwardingCaller {
 
 export interface AccessChecker {
   /**
-   * Returns the denial reason, or undefined if access is allowed or the denial is only reported.
+   * Checks whether the identities may perform the action on the path. Returns the reason if access
+   * is denied, or undefined if it is allowed or the rules are not enforced (denials are then only
+   * reported).
    */
   checkAccess(identities: readonly string[], verb: Verb, path: string): string | undefined;
   /**
@@ -148,22 +153,30 @@ export interface AccessChecker {
    */
   whenRulesCurrent(callback: () => void): void;
   /**
-   * Returns whether the identities may operate the whole cluster, even if rules are not enforced.
-   * Reserved capacity is for them.
+   * Returns whether the identities have cluster-wide operator permissions, regardless of whether
+   * the rules are enforced. Operators may use the capacity that is reserved for overload
+   * situations.
    */
   isOperator(identities: readonly string[]): boolean;
   /**
-   * Returns the denial reason if the identities may not access the namespace with this root at all.
+   * Returns the reason if the identities have no access at all to the namespace whose root path is
+   * `root`, otherwise undefined.
    */
   checkNamespaceAccess(identities: readonly string[], root: string): string | undefined;
   token(name: string): TokenRule | undefined;
-  /** The expiring tokens that a client in the namespace with this root may see. */
+  /**
+   * Returns the tokens that are about to expire and are visible to this client. `root` is the root
+   * path of the client's namespace.
+   */
   expiringTokens(
     identities: readonly string[],
     root: string,
     now: number,
   ): readonly ExpiringToken[];
-  /** Identity token for the current access rules. It is a new object after every rule change. */
+  /**
+   * Opaque object that identifies the current version of the access rules. It is replaced on every
+   * rule change, so callers can detect changes by comparing references.
+   */
   readonly rulesVersion: object;
   /** True if authorization can depend on the client's address. */
   readonly dependsOnAddress: boolean;
@@ -185,11 +198,16 @@ export interface AttachOptions {
   /** If true, the client is sent the member addresses whenever they change. */
   readonly followsMembers?: boolean;
   /**
-   * For ZooKeeper's clients: suspects whose session timed out do not exist in its point reads, ACL
-   * reads, counts and node writes (`state/hidden.ts`). Its adapter applies `visibleEventType`.
+   * If true, instances whose session timed out but that are still listed (suspects) are treated as
+   * nonexistent in this connection's point reads, ACL reads, counts and node writes. Set for
+   * ZooKeeper clients, which expect ephemeral nodes to vanish with their session. The adapter must
+   * filter watch events itself, with `visibleEventType`.
    */
   readonly hidesSuspects?: boolean;
-  /** Its watches are the member's own bookkeeping, and do not count as subscribers of a service. */
+  /**
+   * True for a connection that the member opens for its own use. Its watches are not counted as
+   * subscribers of a service.
+   */
   readonly isInternal?: boolean;
   /**
    * The only namespace whose nodes, services and sessions the client sees. If omitted or empty, it
@@ -206,8 +224,8 @@ export interface Attachment {
    */
   submit(requests: readonly Request[]): void;
   /**
-   * Sets the acknowledgment (the highest consecutively received sequence number + 1) that is sent
-   * with later writes.
+   * Records that the client has received the responses to all writes with a sequence number below
+   * `ackedSeq`. The value is sent along with the session's later writes.
    */
   acknowledge(ackedSeq: number): void;
   /**
@@ -224,16 +242,17 @@ export interface Attachment {
    */
   drained(): void;
   /**
-   * Closes the attachment. `peerClosed` means that the client disconnected, which starts its
-   * session's grace period. A `local` close is not reported to the leader.
+   * Closes the client connection. `peerClosed` means that the client disconnected, which starts its
+   * session's grace period. `local` means that this member closed it, which is not reported to the
+   * leader.
    */
   close(reason: 'peerClosed' | 'local'): void;
 }
 
 export interface Sink {
   /**
-   * Receives this connection's deliveries of one event-loop iteration, in order. Must not call back
-   * into the attachment synchronously.
+   * Receives, in order, the responses and events produced for this connection in one event-loop
+   * iteration. Must not call the connection's `Attachment` methods synchronously.
    */
   deliver(batch: readonly Delivery[]): void;
   /**
@@ -245,7 +264,7 @@ export interface Sink {
 
 interface RequestBase {
   /**
-   * Request ID chosen by the protocol adapter. Must be unique among the attachment's pending
+   * Request ID chosen by the protocol adapter. Must be unique among the connection's pending
    * requests.
    */
   readonly id: number;
@@ -258,7 +277,8 @@ export interface WriteRequest extends RequestBase {
   readonly type: 'write';
   readonly kind: CommandKind;
   /**
-   * The output of `encodeBody`. The protocol adapter must have validated it with `validateBody`.
+   * The command body, encoded with `encodeBody`. The protocol adapter must have validated it with
+   * `validateBody`.
    */
   readonly body: Uint8Array;
   readonly seq: number;
@@ -270,8 +290,8 @@ export interface ConfirmedRisks {
   /** The client accepts that any number of instances may be deregistered. */
   readonly losses: boolean;
   /**
-   * The client accepts enforcing rules although any process that reaches a peer port can join and
-   * gain full access.
+   * True if the client confirms enforcing the access rules even though peer authentication is off,
+   * so that any process that reaches a peer port can join the cluster and gain full access.
    */
   readonly unauthenticatedPeers: boolean;
 }
@@ -293,9 +313,10 @@ export interface AttachSessionRequest extends RequestBase {
 }
 
 /**
- * Attaches the connection to a session that other connections also use. Nothing is written to the
- * log and no connection gets MOVED. The response is like that of `attachSession` but based on local
- * state, so SESSION_EXPIRED may mean that this member is behind.
+ * Request to use an existing session on this connection in addition to its other connections.
+ * Unlike `attachSession`, it writes nothing to the log and does not disconnect the others with
+ * MOVED. It is answered from local state, so SESSION_EXPIRED may only mean that this member is
+ * behind.
  */
 export interface ShareSessionRequest extends RequestBase {
   readonly type: 'shareSession';
@@ -314,8 +335,8 @@ export interface ReadRequest extends RequestBase {
 }
 
 /**
- * Session heartbeat. It gets a `touched` response once the leader has confirmed a report that
- * includes it.
+ * Session heartbeat. The member forwards it to the leader, and sends a `touched` response once the
+ * leader has confirmed it.
  */
 export interface TouchRequest {
   readonly type: 'touch';
@@ -333,7 +354,7 @@ export interface CallsReport {
 
 export interface WatchStart extends RequestBase {
   readonly type: 'watch';
-  /** Watch ID used in deliveries. Must be unique on the attachment. */
+  /** Watch ID that identifies this watch's events. Must be unique on the connection. */
   readonly watch: number;
   readonly path: string;
   readonly scope: WatchScope;
@@ -394,7 +415,8 @@ export type Delivery =
       readonly nodes: readonly TreeNode[];
       readonly revision: Revision;
       /**
-       * True for the last page. Before that, events between pages update the nodes already sent.
+       * True for the last page of the snapshot. Until then, events may arrive between pages and
+       * update the nodes already sent.
        */
       readonly complete: boolean;
       readonly resync: boolean;
@@ -444,17 +466,18 @@ export interface ServiceStatus extends TreeStats {
   readonly uptimeMs: number;
   /** Number of open client connections. */
   readonly connections: number;
-  /** Number of client streams on this member. Standby connections have none. */
+  /**
+   * Number of client streams on this member. Idle standby connections are not counted, because they
+   * have no stream.
+   */
   readonly clients: number;
   /** The oldest revision from which a watch can resume without a snapshot. */
   readonly compactRevision: Revision;
   /** Revision of the latest checkpoint on disk. */
   readonly checkpointIndex: Revision;
-  /**
-   * Size of the rows in the latest checkpoint taken since startup. `logBytes` is the size of the
-   * log on disk.
-   */
+  /** Size in bytes of the rows in the latest checkpoint taken since startup. */
   readonly stateBytes: number;
+  /** Size of the Raft log on disk, in bytes. */
   readonly logBytes: number;
   /** Free bytes on the data directory's disk, or undefined if unknown. */
   readonly diskFreeBytes: number | undefined;

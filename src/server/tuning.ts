@@ -24,10 +24,14 @@ export const DEFAULT_TUNING = {
   electionTicksMin: 30,
   electionTicksMax: 50,
   /**
-   * Interval at which touches and disconnects are reported to the leader and expiry timers advance.
+   * Interval at which session heartbeats and disconnects are reported to the leader, and session
+   * expiry timers advance.
    */
   sessionTickMs: 100,
-  /** Interval at which watching connections receive a bookmark. */
+  /**
+   * Interval at which watching connections receive a bookmark, a message confirming that all events
+   * up to a revision were delivered.
+   */
   bookmarkMs: 500,
   statusMs: 500,
   /** A container node is deleted this long after its last child. */

@@ -25,7 +25,10 @@ export interface AccessList {
   readonly text: string;
   /** The number of nodes that use this ACL. */
   refCount: number;
-  /** The revision of the last event that refers to this ACL. */
+  /**
+   * The revision of the last watch event that refers to this ACL. The ACL is kept until that event
+   * is compacted.
+   */
   lastEventRevision: number;
 }
 
@@ -40,8 +43,8 @@ export const OPEN_ACCESS: AccessList = {
 
 const IP_PREFIX = 'ip:';
 /**
- * Unreferenced ACLs are swept when their number exceeds twice the number that survived the previous
- * sweep, plus this constant.
+ * Minimum number of unreferenced ACLs that triggers garbage collection. After each collection, the
+ * threshold becomes this constant plus twice the number of unreferenced ACLs that were kept.
  */
 const SWEEP_THRESHOLD_MIN = 64;
 
@@ -97,8 +100,8 @@ export class AccessTable {
   }
 
   /**
-   * Decrements the ACL's reference count. The event history retains all events above
-   * `compactRevision`.
+   * Decrements the ACL's reference count when a node stops using it. An unused ACL is kept while a
+   * watch event newer than `compactRevision` refers to it.
    */
   release(list: AccessList, compactRevision: Revision): void {
     if (list === OPEN_ACCESS || --list.refCount > 0) return;

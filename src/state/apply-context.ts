@@ -51,7 +51,10 @@ export type SessionChange =
       readonly type: 'ended';
       readonly session: SessionId;
       readonly cause: SessionEndCause;
-      /** The placeholder session that took over the ended session's instances. */
+      /**
+       * The placeholder session (one without a client) that now owns the ended session's instances,
+       * so that they stay listed while they may still be alive.
+       */
       readonly placeholderSession?: SessionId | undefined;
     };
 
@@ -81,14 +84,17 @@ export class ApplyContext {
   readonly revision: Revision;
   readonly term: Term;
   readonly time: number;
-  /** The envelope's session, if it is still alive. */
+  /**
+   * The client session that sent this log entry. Undefined if the entry has no session or the
+   * session has ended.
+   */
   session: SessionRecord | undefined = undefined;
   sessionChange: SessionChange | undefined = undefined;
   /** The actor and reason of this change, if it is an operator action. */
   author: ChangeAuthor = NO_AUTHOR;
   /**
-   * The grant that the sender lacks. It is also set in `report` mode, where the command is still
-   * applied.
+   * The RBAC permission that the request's sender lacks, if any. It is also set when the access
+   * mode is `report`, where a denied command is still applied.
    */
   missingGrant: string | undefined = undefined;
   /** The total data size of the events emitted so far. */
@@ -122,7 +128,10 @@ export class ApplyContext {
     return this.#events ?? NO_EVENTS;
   }
 
-  /** The registrations that this entry has ended. */
+  /**
+   * The instances that this log entry has deregistered or replaced, whose departure records are
+   * still to be written.
+   */
   get departures(): readonly PendingDeparture[] | undefined {
     return this.#departures;
   }
@@ -147,19 +156,28 @@ export class ApplyContext {
     this.#createdCount = 0;
   }
 
-  /** The node at a path, unless it is hidden from the sender (`hidden.ts`). */
+  /**
+   * Returns the node at a path. Returns undefined if it does not exist, or if it is a timed-out
+   * instance that is hidden from the requesting client (`hidden.ts`).
+   */
   find(path: string): NodeRecord | undefined {
     const node = this.state.nodes.get(path);
     return this.envelope.hidesSuspects && this.state.hidden.includes(node) ? undefined : node;
   }
 
-  /** Rejects a write to a listed suspect, because new data would erase its suspect marker. */
+  /**
+   * Rejects a write to a suspect (a timed-out instance that is still listed), because new data
+   * would erase the flag that marks it as timed out.
+   */
   checkSuspectWrite(node: NodeRecord): RejectedOutcome | undefined {
     if (!this.state.hidden.includes(node)) return undefined;
     return rejected('DENIED', `${node.path} timed out and is a suspect: register it again`);
   }
 
-  /** A node's stat as the sender sees it. */
+  /**
+   * Returns a node's stat as the requesting client sees it. For ZooKeeper clients, it does not
+   * count children that are timed-out instances.
+   */
   visibleStat({ path }: NodeRecord, stat: NodeStat): NodeStat {
     return this.envelope.hidesSuspects ? this.state.hidden.visibleStat(path, stat) : stat;
   }
@@ -214,7 +232,8 @@ export class ApplyContext {
   }
 
   /**
-   * Writes the departure records. Called after the whole entry has been applied without a rollback.
+   * Records when and why each instance that this log entry removed was deregistered. Called after
+   * the whole entry has been applied without a rollback.
    */
   recordDepartures(): void {
     if (this.#departures === undefined) return;
@@ -227,8 +246,9 @@ export class ApplyContext {
   }
 
   /**
-   * Adds the replaced values to the value history after the whole entry has been applied. Values of
-   * a removed namespace are dropped.
+   * Saves the node values that this log entry overwrote or deleted to the history of previous
+   * values. Called after the whole entry has been applied. Values in a removed namespace are not
+   * saved.
    */
   recordValueHistory(): void {
     if (this.#replacedValues === undefined) return;
@@ -353,8 +373,8 @@ export class ApplyContext {
   }
 
   /**
-   * Gives an instance node to a new or repeated registration. The node keeps its position in the
-   * registration order.
+   * Overwrites an existing instance node with the owner and data of a new registration for the same
+   * id. The instance keeps its position in the service's registration order.
    */
   takeOver(node: NodeRecord, claim: InstanceClaim): NodeStat {
     if (node.owner !== claim.owner && isInstance(node)) {
@@ -377,7 +397,10 @@ export class ApplyContext {
     return stat;
   }
 
-  /** Moves a node to another session without changing its incarnation. */
+  /**
+   * Moves an instance node to another owner session and replaces its data. It remains the same
+   * registration, so its incarnation (the revision at which it was registered) is unchanged.
+   */
   transferOwnership(
     node: NodeRecord,
     { owner, data }: { readonly owner: SessionId; readonly data: Uint8Array },
@@ -423,22 +446,24 @@ export class ApplyContext {
   }
 
   /**
-   * Updates the parent's stat as if a child was created or deleted, because ZooKeeper clients do
-   * not see suspects.
+   * Updates a service node's stat as if a child was created or deleted. ZooKeeper clients cannot
+   * see timed-out instances, so to them a timeout is a deletion and a re-registration is a
+   * creation.
    */
   #recordChildChange(parent: NodeRecord, change: 'created' | 'deleted'): void {
     this.#beforeChange(parent);
     const { stat } = parent;
-    // ZooKeeper's `cversion` is derived from this count and must not decrease.
+    // Only ever increment `createCount`: ZooKeeper's child version (`cversion`) is derived from it
+    // and must not decrease.
     if (change === 'created') stat.createCount++;
     stat.childrenRevision = this.revision;
     this.state.rewrite(parent, stat);
   }
 
   /**
-   * The sender's own identities. Undefined if a member sends the entry with its own permissions. A
-   * session never inherits those, because revoking its user's permissions would then no longer end
-   * it.
+   * The identities of the client that sent this entry, or undefined if a member sent it with the
+   * member's own permissions. A session must not inherit a member's permissions, or it would
+   * survive the revocation of its user's access.
    */
   get userIdentities(): readonly string[] | undefined {
     const { identities } = this.envelope;
@@ -446,8 +471,8 @@ export class ApplyContext {
   }
 
   /**
-   * Records on the session the identities whose permissions its nodes depend on
-   * (`state/rbac/revocation.ts`).
+   * Stores the sender's identities on its session, so that the session's ephemeral nodes can be
+   * removed if those identities later lose their permissions (`state/rbac/revocation.ts`).
    */
   #recordSessionIdentities(): void {
     const { session, userIdentities: identities } = this;
@@ -513,9 +538,9 @@ export class ApplyContext {
 }
 
 /**
- * Returns whether a node gets a value history. Ephemeral, TTL and sequential nodes are transient
- * and do not. Neither do instances and service settings, which have departure records and audit
- * entries instead.
+ * Returns whether the cluster keeps a node's previous values. It does not for ephemeral, TTL and
+ * sequential nodes, which are transient, or for instances and service settings, whose changes are
+ * recorded in the deregistration history and the audit log.
  */
 function hasValueHistory({ kind, isSequential, path }: NewNode): boolean {
   return (
@@ -552,8 +577,8 @@ export const DONE: DoneOutcome = { type: 'done' };
 export const NO_INCARNATION = asRevision(NO_INDEX);
 
 /**
- * Creates the undo function for a node creation. Undo closures are created outside the mutating
- * methods, where they would slow down every call. Only nodes change in transactions.
+ * Returns a function that undoes a node's creation when a transaction rolls back. It is a separate
+ * function because a closure inside `create` would slow down every call, even outside transactions.
  */
 function undoCreated(state: TreeState, node: NodeRecord): () => void {
   return () => {

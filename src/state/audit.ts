@@ -28,7 +28,10 @@ export interface AuditRequest {
   readonly isVisible?: (entry: AuditEntry) => boolean;
 }
 
-/** The number of audit entries charged to one quota key. */
+/**
+ * The number of audit entries that count against one actor, or against one whole non-default
+ * namespace, when choosing an entry to evict.
+ */
 interface QuotaKeyUsage {
   count: number;
 }
@@ -40,8 +43,9 @@ interface ActorEntries {
 }
 
 /**
- * A partition of the audit log, grouped by actor. All actors of a non-default namespace share one
- * count, because its admin can create any number of identities.
+ * A partition of the audit log, with its entries grouped by actor for fair eviction. All actors of
+ * a non-default namespace are counted together, because that namespace's admin can create any
+ * number of identities.
  */
 class AuditPartition {
   readonly #byActor = new Map<string, ActorEntries>();
@@ -105,7 +109,10 @@ function getQuotaKey(record: AuditRecord): string {
 }
 
 export class AuditLog {
-  /** All records, oldest first. Evicted records stay in the array until they make up half of it. */
+  /**
+   * All audit records, oldest first. Evicted records are only flagged, and are removed from the
+   * array once they make up half of it.
+   */
   #records: AuditRecord[] = [];
   readonly #securityCritical = new AuditPartition();
   readonly #others = new AuditPartition();

@@ -20,15 +20,18 @@ const CHUNK_MAX = 512;
 /** Two adjacent chunks are merged if their combined size is at most this. */
 const CHUNK_MERGED_MAX = CHUNK_MAX / 2;
 
-/** The chunks that a `NameList` refers to. Such chunks are copy-on-write. */
+/**
+ * Maps each chunk of children that a `NameList` snapshot still refers to, to its names. A chunk in
+ * this map must be copied before it is modified.
+ */
 const namesByChunk = new WeakMap<readonly ListedChild[], ChildNames>();
 
 export class ChildList<Child extends ListedChild> {
   readonly #chunks: Child[][] = [];
   #size = 0;
   /**
-   * Lazily built cache of the children in creation order. It is discarded when a change cannot
-   * simply be appended.
+   * Lazily built cache of the children in creation order. A newly created child is appended to it;
+   * any other change discards it.
    */
   #byCreation: Child[] | undefined;
   /** The total length of all child names. */

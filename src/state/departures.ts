@@ -1,8 +1,8 @@
 /**
- * Replicated records of ended registrations, which explain why an instance disappeared. The table
- * retains the latest records of each service up to a total limit, and drops the oldest first.
- * Records outlive the service's node. The address is parsed from the instance's JSON only when the
- * record is read or hashed, because most records of a mass expiry are dropped before that.
+ * The replicated history of departures: records of when and why an instance was deregistered. The
+ * table keeps the latest records of each service, even after the service is deleted, and drops the
+ * oldest when full. An instance's address is parsed from its JSON lazily, because a mass session
+ * expiry drops most records unread.
  */
 
 import { decodeHostPort } from '../codec/instance.js';
@@ -32,7 +32,10 @@ import type { SessionRecord } from './sessions.js';
  */
 const ADDRESS_PARSE_BYTES_MAX = 64 * 1024;
 
-/** A departure without the address and port, which come from the instance's JSON. */
+/**
+ * The record of a deregistered instance, without its address and port, which are parsed lazily from
+ * the instance's JSON.
+ */
 export type DepartureDetails = Omit<Departure, 'address' | 'port'>;
 
 export interface Endpoint {
@@ -80,8 +83,8 @@ export type RecordedDeparture = Pick<DepartureRecord, 'details' | 'departure'>;
 export class DepartureTable {
   readonly #byService = new Map<string, DepartureRecord[]>();
   /**
-   * All records in departure order, including dropped ones. The array is compacted when most of its
-   * records have been dropped.
+   * All departure records, oldest first. Dropped records are only flagged, and are removed from the
+   * array once they make up most of it.
    */
   #order: DepartureRecord[] = [];
   #head = 0;
@@ -100,7 +103,7 @@ export class DepartureTable {
     for (const list of this.#byService.values()) yield* list;
   }
 
-  /** Yields the number of departure records of each service. */
+  /** Yields, for each service, how many records of deregistered instances are stored. */
   *counts(): Iterable<number> {
     for (const list of this.#byService.values()) yield list.length;
   }
@@ -190,8 +193,9 @@ export function formatEndpoint({ address, port }: Endpoint): string {
 }
 
 /**
- * Maps the cause of a change to a departure reason. After a takeover the id stays in the catalog,
- * and only the old registration has ended.
+ * Maps the cause of a node change to the reason recorded for the end of a registration. A takeover
+ * (a new registration under the same id) is recorded as `replaced`, because the id stays in the
+ * catalog.
  */
 export const DEPARTURE_REASONS: Readonly<Record<Cause, DepartureReason>> = {
   ...LEAVE_REASONS,
@@ -205,22 +209,25 @@ export interface DepartureCause {
   readonly author: ChangeAuthor;
 }
 
-/** A registration that ends with the entry that is being applied. */
+/**
+ * An instance registration that the current log entry has ended, and that is not yet recorded in
+ * the departure history.
+ */
 export interface PendingDeparture {
   readonly node: NodeRecord;
   readonly owner: SessionRecord | undefined;
   readonly departureCause: DepartureCause;
   readonly data: Uint8Array;
   /**
-   * Details captured in advance for a takeover, because the new registration overwrites them in the
-   * node.
+   * The old registration's details, saved in advance when a new registration replaces it and
+   * overwrites its node. Undefined if the node was deleted.
    */
   readonly details: DepartureDetails | undefined;
 }
 
 /**
- * Keeps only as many departures per service as the table retains, so that most of a mass expiry
- * needs no processing.
+ * Returns only each service's last `DEPARTURES_PER_SERVICE_MAX` deregistrations. The history would
+ * drop the others anyway, so this saves work when many sessions expire at once.
  */
 export function keepLatestPerService(
   departures: readonly PendingDeparture[],
@@ -238,8 +245,8 @@ export function keepLatestPerService(
 }
 
 /**
- * The ways in which a session can end after its client's credential is rejected. A member closes
- * the sessions that are bound to a stream.
+ * The departure reasons that an expired token can cause: once a client's token is rejected, its
+ * session is closed, disconnected or left to expire.
  */
 const REASONS_AFTER_AUTH_FAILURE: readonly DepartureReason[] = [
   'closed',
@@ -248,8 +255,9 @@ const REASONS_AFTER_AUTH_FAILURE: readonly DepartureReason[] = [
 ];
 
 /**
- * Records token expiry as the cause of a departure if the owner's token has expired. Suspects are
- * excluded, because they timed out earlier.
+ * Returns the departure details with "token expired" as the reason if the token of the instance's
+ * session has expired. Instances that had already timed out or were restored from a backup are left
+ * unchanged.
  */
 export function withTokenExpiry(
   details: DepartureDetails,

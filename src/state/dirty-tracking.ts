@@ -8,7 +8,10 @@ import { assert } from '../lib/assert.js';
 import type { Revision } from '../model/ids.js';
 import { CHECKPOINT_SLICE_BYTES_MAX } from './limits.js';
 
-/** Hashes the encoded key and value of a row into two independent 32-bit lanes. */
+/**
+ * Computes a 64-bit hash of a row's encoded key and value, as two independent 32-bit halves (`high`
+ * and `low`).
+ */
 export class RowHasher {
   high = 0;
   low = 0;
@@ -38,8 +41,8 @@ export class RowHasher {
   }
 
   /**
-   * Mixes the bytes into both lanes: four at a time, then the remainder one by one, then the
-   * length.
+   * Mixes the bytes into both 32-bit halves of the hash: four bytes at a time, then the remaining
+   * bytes one by one, then the length.
    */
   #absorb(bytes: Uint8Array): void {
     let { high, low } = this;
@@ -72,24 +75,29 @@ export abstract class TrackedRow {
    * A key that is unique across all tables: a node's path, or a table letter followed by the id.
    */
   abstract readonly rowKey: string;
-  /** The generation of the dirty set that this row last joined, or 0 for none. */
+  /**
+   * The number (generation) of the checkpoint interval in which this row was last marked dirty, or
+   * 0 if it is not waiting to be written.
+   */
   dirtyGeneration = 0;
   /**
-   * The generation in which the row was created, if no checkpoint contains its key. Otherwise 0.
+   * The number (generation) of the checkpoint interval in which the row was created, if no
+   * checkpoint contains its key yet. Otherwise 0.
    */
   freshGeneration = 0;
   isRemoved = false;
   /** True if the row has changed since its hash was last added to the digest. */
   isHashStale = false;
   /**
-   * This row's current contribution to the digest sum. It is stored as signed 32-bit numbers, which
-   * V8 does not heap-allocate.
+   * The high and low halves of this row's hash, as currently included in the state digest. They are
+   * stored as signed 32-bit numbers, which V8 does not heap-allocate.
    */
   hashHigh = 0;
   hashLow = 0;
 
-  /** Writes the row's key in checkpoint format. `writeValue` does the same for the value. */
+  /** Writes the row's key in checkpoint format. */
   abstract writeKey(writer: ByteWriter): void;
+  /** Writes the row's value in checkpoint format. */
   abstract writeValue(writer: ByteWriter): void;
 
   /** Computes the row's hash and leaves it in the hasher's `high` and `low` lanes. */
@@ -98,7 +106,10 @@ export abstract class TrackedRow {
   }
 }
 
-/** A tracked row that is encoded on demand from its `StateRow` form. */
+/**
+ * Base class for state rows that are converted to a `StateRow` object (`asRow`) whenever they must
+ * be encoded for a checkpoint or hashed.
+ */
 export abstract class PlainRow extends TrackedRow {
   abstract asRow(): StateRow;
 
@@ -111,7 +122,7 @@ export abstract class PlainRow extends TrackedRow {
   }
 }
 
-/** A tracked row that simply stores its `StateRow` object. */
+/** A state row with dirty tracking that keeps its contents as a plain `StateRow` object. */
 export class RetainedRow<Row extends StateRow> extends PlainRow {
   readonly rowKey: string;
   row: Row;
@@ -217,8 +228,8 @@ export class Digest {
 }
 
 /**
- * Computes the state digest after part of the state changed, from that part's digests before and
- * after. This works because digests are sums.
+ * Returns the digest of the whole state after one part of it changed. A digest is a sum of row
+ * hashes, so this subtracts the part's old digest and adds its new one.
  */
 export function replaceDigestPart(
   stateDigest: string,
@@ -245,8 +256,8 @@ export class DirtyRows {
   readonly digest: string;
   readonly generation: number;
   /**
-   * The rows of this set. Only those whose dirty generation matches are pending; the others are
-   * already encoded or were superseded.
+   * The rows that the checkpoint must write. A row whose `dirtyGeneration` no longer equals
+   * `generation` is skipped: it was already encoded, or replaced by a new row with the same key.
    */
   #rows: readonly TrackedRow[];
   #position = 0;
@@ -268,8 +279,8 @@ export class DirtyRows {
   }
 
   /**
-   * Returns the next slice, with about `rowsMax` rows at most and a bounded size. Returns undefined
-   * when the set is drained.
+   * Encodes and returns the next batch of changed rows for the checkpoint, limited to about
+   * `rowsMax` rows and `CHECKPOINT_SLICE_BYTES_MAX` bytes. Returns undefined when no rows are left.
    */
   next(rowsMax: number): DirtySlice | undefined {
     while (this.#position < this.#rows.length) {
@@ -282,8 +293,8 @@ export class DirtyRows {
   }
 
   /**
-   * Releases the row references. The tracker holds this set until the next checkpoint, which may
-   * never come in a quiet cluster.
+   * Drops the references to the encoded rows so that they can be garbage collected. `DirtyTracker`
+   * keeps this object until the next checkpoint, which may never come in an idle cluster.
    */
   #releaseRows(): void {
     this.#rows = [];
@@ -307,17 +318,17 @@ const UNHASHED_BYTES_MAX = 1024 * 1024;
 const DIRTY_COMPACTION_ROWS_MIN = 1024;
 
 /**
- * Tracks changed rows for checkpoints, and must be notified before every change to a row.
- * `takeDirty` freezes the changed rows, which are then encoded in slices while entries continue to
- * be applied. A frozen row that is about to change is encoded first (copy-on-write). Invariant: at
- * most one frozen set is not yet drained.
+ * Tracks which rows the next checkpoint must write. It must be notified before every change to a
+ * row. `takeDirty` takes a copy-on-write snapshot of the changed rows, which is encoded in batches
+ * while log entries continue to be applied. Invariant: a snapshot is fully encoded before the next
+ * one is taken.
  */
 export class DirtyTracker {
   readonly digest = new Digest();
   #generation = 1;
   /**
-   * The dirty rows. Only those of the current generation count, once each. An array suffices,
-   * because most rows are never looked up by key.
+   * The rows changed since the last checkpoint. Entries whose `dirtyGeneration` is not the current
+   * one are stale and ignored. An array suffices, because most rows are never looked up by key.
    */
   #dirty: TrackedRow[] = [];
   #dirtyCount = 0;
@@ -337,9 +348,9 @@ export class DirtyTracker {
   }
 
   /**
-   * Marks a newly created row as dirty. The store can hold its key only if a stored row with that
-   * key was removed since the last frozen set; an earlier removal is applied to the store by that
-   * set.
+   * Marks a newly created row as dirty. Unless it replaces a removed row whose delete is still
+   * pending, it is also flagged as absent from disk, so that removing it before the next checkpoint
+   * needs no delete.
    */
   markCreated(row: TrackedRow): void {
     if (!this.#supersede(row.rowKey)) row.freshGeneration = this.#generation;
@@ -347,8 +358,8 @@ export class DirtyTracker {
   }
 
   /**
-   * Marks a row as removed. Call it before the row leaves its table. A row that no checkpoint
-   * contains needs no delete.
+   * Marks a row as removed, so that the next checkpoint deletes it from disk if it was ever
+   * written. Call it before the row is removed from its table.
    */
   markRemoved(row: TrackedRow): void {
     this.touch(row);
@@ -427,15 +438,18 @@ export class DirtyTracker {
 }
 
 /**
- * Rows to write and keys to delete. Order does not matter, because no key appears twice in one
- * frozen set.
+ * One batch of an incremental checkpoint: rows to write and keys to delete. Order does not matter,
+ * because no key appears twice in one checkpoint.
  */
 interface DirtySlice {
   readonly puts: readonly Row[];
   readonly deletes: readonly Uint8Array[];
 }
 
-/** Initial buffer size of a slice, enough for a few dozen rows. The buffer grows as needed. */
+/**
+ * Initial buffer size for encoding a batch of checkpoint rows, enough for a few dozen rows. The
+ * buffer grows as needed.
+ */
 const SLICE_BYTES = 4096;
 
 /**
@@ -444,13 +458,11 @@ const SLICE_BYTES = 4096;
  */
 class RowSliceWriter {
   #writer = new ByteWriter(SLICE_BYTES);
-  /**
-   * The end offsets of the key and value of each put. `#deleteEnds` holds the end offset of each
-   * deleted key.
-   */
+  /** For each written row, the buffer offsets at which its key and its value end. */
   #putEnds: number[] = [];
+  /** The buffer offset at which each deleted key ends. */
   #deleteEnds: number[] = [];
-  /** A separate buffer for deleted keys, so that both buffers are contiguous. */
+  /** The buffer for the keys of deleted rows, kept separate from the buffer for written rows. */
   #deleted = new ByteWriter(0);
 
   get count(): number {

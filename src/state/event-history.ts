@@ -14,13 +14,13 @@ export interface EventHistoryOptions {
 }
 
 /**
- * One page of the event history. While `through` is below the tree's revision, request the next
- * page after it.
+ * One page of the watch event history. If `through` is below the current revision, more events
+ * remain: request the next page starting after `through`.
  */
 export interface EventHistoryPage {
   /**
-   * The matching batches. A batch whose events all match is the original object; other batches are
-   * filtered copies.
+   * The event batches (one per revision) that match the watch's filter. A batch in which only some
+   * events match is a filtered copy.
    */
   readonly batches: readonly EventBatch[];
   /** All matching events up to this revision are in this page or an earlier one. */

@@ -56,8 +56,9 @@ export class EventRing {
   #paths = emptyColumn('', CAPACITY_MIN);
   #bytes = emptyColumn<Uint8Array>(NO_DATA, CAPACITY_MIN);
   /**
-   * Batch objects, retained for batches that do not fit the columns and for batches that were read.
-   * Lagging watchers tend to read the same batches.
+   * Cached `EventBatch` objects, by the slot of their first event. A batch is cached if its events
+   * cannot be stored in the column arrays, or once it has been read, because lagging watchers tend
+   * to read the same batches.
    */
   #batchObjects = emptyColumn<EventBatch | undefined>(undefined, CAPACITY_MIN);
   #head = 0;

@@ -1,8 +1,7 @@
 /**
- * The view of the tree for ZooKeeper clients. In ZooKeeper an ephemeral node ends with its session,
- * so a listed suspect whose session timed out is *hidden* from these clients. Restored suspects and
- * suspects from a probe timeout stay visible. If there are no placeholder sessions, this code
- * visits no nodes.
+ * Hides timed-out instances from ZooKeeper clients. Rollcall may keep an instance listed after its
+ * session times out, but ZooKeeper clients expect an ephemeral node to disappear with its session.
+ * Instances that were restored from a backup, or whose health probe timed out, stay visible.
  */
 import { type NameList, NO_NAMES, type NodeStat } from '../model/node.js';
 import { isWithin, lastPathSegment, parentPath } from '../model/path.js';
@@ -19,8 +18,9 @@ interface Tables {
 export class HiddenNodes {
   readonly #state: Tables;
   /**
-   * Cache of visible child names, keyed by the complete name list. Hiding or reclaiming a child
-   * raises `childrenRevision`, which invalidates the entry.
+   * Cache of the child names that ZooKeeper clients see, keyed by the complete name list. An entry
+   * is invalid once the parent's `childrenRevision` changes, as it does when an instance times out
+   * or registers again.
    */
   readonly #names = new WeakMap<NameList, { revision: number; names: NameList }>();
 
@@ -41,7 +41,10 @@ export class HiddenNodes {
     return this.mayExist && this.includes(this.#state.nodes.get(path));
   }
 
-  /** The hidden children of a node, in no particular order. */
+  /**
+   * Returns the children of a node that are hidden from ZooKeeper clients because their session
+   * timed out, in no particular order.
+   */
   childrenOf(path: string): NodeRecord[] {
     const { nodes, suspects } = this.#state;
     if (!this.mayExist) return [];
@@ -49,13 +52,19 @@ export class HiddenNodes {
     return children.filter((node): node is NodeRecord => this.includes(node));
   }
 
-  /** The stat of the node at `path`, with a child count that omits hidden children. */
+  /**
+   * Returns a node's stat as ZooKeeper clients see it: the child count excludes instances whose
+   * session timed out.
+   */
   visibleStat(path: string, stat: NodeStat): NodeStat {
     const hidden = this.mayExist ? this.childrenOf(path).length : 0;
     return hidden === 0 ? stat : { ...stat, childCount: stat.childCount - hidden };
   }
 
-  /** The names of the children that are not hidden. Not for use within a transaction. */
+  /**
+   * Returns the child names that ZooKeeper clients see, which exclude instances whose session timed
+   * out. Do not call it while a transaction is being applied.
+   */
   visibleNames(path: string): NameList {
     const parent = this.#state.nodes.get(path);
     if (parent?.children === undefined) return NO_NAMES;
@@ -72,8 +81,8 @@ export class HiddenNodes {
   }
 
   /**
-   * Counts the hidden nodes under `path`, descending only into nodes for which `mayEnter` returns
-   * true.
+   * Counts the timed-out instances under `path` that are hidden from ZooKeeper clients. It descends
+   * only into nodes for which `mayEnter` returns true.
    */
   countBelow(path: string, mayEnter: (path: string) => boolean): number {
     let count = 0;

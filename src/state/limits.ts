@@ -1,6 +1,6 @@
 /** Limits of the state machine, each with the reason for its value. */
 
-// ---- The tree ----
+// Limits on the node tree and on the records stored with it.
 /**
  * Maximum number of nodes in one recursive delete, which keeps its apply time near SLICE_MS_MAX.
  * Larger subtrees are deleted in batches.
@@ -23,7 +23,10 @@ export const NAMESPACES_MAX = 1_000;
  * managed fleet.
  */
 export const OVERRIDES_MAX = 10_000;
-/** Maximum number of departure records across all services (about 200 bytes each). */
+/**
+ * Maximum number of records of deregistered instances kept across all services (about 200 bytes
+ * each).
+ */
 export const DEPARTURES_MAX = 20_000;
 /**
  * Maximum number of clients whose resolved grants are cached. The grants are recomputed after the
@@ -33,10 +36,10 @@ export const PERMISSION_CACHE_ENTRIES_MAX = 20_000;
 /** Maximum number of audit log entries: about a year of operator actions for a busy team. */
 export const AUDIT_ENTRIES_MAX = 10_000;
 
-// ---- Value history ----
+// Limits on the value history, which keeps the previous values of nodes.
 /**
- * A value that was current for at least this long counts as having been in use, regardless of which
- * client overwrites it.
+ * Minimum time that a node's value must have stayed unchanged to count as stable. A stable value is
+ * always saved to the value history when it is overwritten.
  */
 export const VALUE_HISTORY_STABLE_MS = 10_000;
 /**
@@ -45,13 +48,14 @@ export const VALUE_HISTORY_STABLE_MS = 10_000;
  */
 export const VALUE_HISTORY_PER_PATH_MAX = 20;
 /**
- * Maximum number of short-lived old values per path, so that rapid writes by many clients cannot
- * evict values that were in use.
+ * Maximum number of short-lived values (replaced within `VALUE_HISTORY_STABLE_MS`) in the history
+ * of one path, so that a burst of writes cannot evict long-lived values.
  */
 export const VALUE_HISTORY_SHORT_LIVED_MAX = 10;
 /**
- * Rate limit window for recording short-lived values: at most VALUE_HISTORY_SHORT_LIVED_MAX per
- * path in this time. A busy shared counter therefore costs almost nothing.
+ * Rate limit window for saving quickly overwritten node values to the value history: at most
+ * `VALUE_HISTORY_SHORT_LIVED_MAX` per path in this time. A frequently written node, such as a
+ * shared counter, therefore adds little overhead.
  */
 export const VALUE_HISTORY_SHORT_LIVED_WINDOW_MS = VALUE_HISTORY_STABLE_MS;
 /**
@@ -74,20 +78,23 @@ export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
  */
 export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 
-// ---- Sessions ----
+// Limits on client sessions and on the instances that outlive a timed-out session.
 /** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
 /**
- * Maximum number of suspects in the cluster. Beyond this, an instance that times out is removed
- * immediately.
+ * Maximum number of suspects (timed-out instances that may still be alive) in the cluster. Beyond
+ * this, an instance that times out is removed immediately.
  */
 export const SUSPECTS_MAX = 100_000;
-/** Maximum total data size of all suspects: 100,000 instances of typical size. */
+/**
+ * Maximum total data size of all suspects (timed-out instances that may still be alive). It allows
+ * for 100,000 instances of typical size.
+ */
 export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
 
-// ---- A member ----
+// Limits on the local work of one member. They do not affect the replicated state.
 /**
- * Maximum bytes of rows encoded in one slice of a checkpoint, so that a slice stays well within
- * SLICE_MS_MAX.
+ * Maximum bytes of rows that a checkpoint encodes in one synchronous step, so that it blocks the
+ * event loop for much less than `SLICE_MS_MAX`.
  */
 export const CHECKPOINT_SLICE_BYTES_MAX = 1024 * 1024;

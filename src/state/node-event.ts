@@ -35,7 +35,10 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
   declare readonly wasVacant?: boolean;
   declare readonly isHidden?: boolean;
   readonly #childCount: number;
-  /** The slab's bytes rather than the slab itself, which would keep all of its nodes alive. */
+  /**
+   * The buffer that contains the node's encoded row. The event refers to this buffer and not to its
+   * `Slab` object, which would keep all nodes of that slab from being garbage collected.
+   */
   readonly #bytes: Uint8Array;
   readonly #offset: number;
   readonly #large: Uint8Array | undefined;
@@ -86,7 +89,10 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
     return this.#large;
   }
 
-  /** True if the event has none of the rare fields: no flags, no override and no large data. */
+  /**
+   * True if the event has none of the rarely used fields (`wasVacant`, `isHidden`, `override`,
+   * `large`), so the event history can store it in its compact form.
+   */
   get isPlain(): boolean {
     if (this.wasVacant || this.isHidden) return false;
     return this.#large === undefined && this.override === undefined;

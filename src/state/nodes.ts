@@ -1,8 +1,8 @@
 /**
- * The node table: records by path, each linked to its parent. A record holds only the links between
- * nodes; everything else is in its row, which each change replaces. Records never leave the state
- * machine: callers get a `NodeStat` or `TreeNode` copy. Invariant: a record is in the table exactly
- * when it is in its parent's child list.
+ * The table of all nodes, indexed by path. A `NodeRecord` holds only the links to its parent and
+ * children; its data and metadata are in an encoded row that is replaced on every change. Code
+ * outside the state machine gets only `NodeStat` or `TreeNode` copies. Invariant: a record is in
+ * the table exactly when it is in its parent's child list.
  */
 
 import type { ByteWriter } from '../codec/byte-buffer.js';
@@ -72,8 +72,8 @@ export class NodeRecord extends TrackedRow implements RowOwner {
   }
 
   /**
-   * A newly decoded stat that the caller may modify. Changes take effect only when it is written
-   * back.
+   * The node's metadata, decoded into a new object on each access. Modifying the object does not
+   * affect the node until it is passed to `TreeState.rewrite`.
    */
   get stat(): MutableNodeStat {
     return readRowStat(this, this.childCount);
@@ -191,7 +191,10 @@ export class NodeTable {
   }
 }
 
-/** Returns whether the node is two levels below `/services`, regardless of its data. */
+/**
+ * Returns whether the node is at an instance path (`/services/<service>/<id>`), whether or not its
+ * data is a valid instance.
+ */
 export function isInstance(node: NodeRecord): boolean {
   return isServicesRoot(node.parent?.parent?.path);
 }

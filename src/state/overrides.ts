@@ -1,6 +1,6 @@
 /**
- * The table of operator overrides. They are stored separately from instances, so that an override
- * outlives the instance that it applies to.
+ * The table of overrides: drains and blocks that operators place on instances. An override is
+ * stored separately from its instance, so it still applies if the instance registers again.
  */
 import { instancePath } from '../codec/instance.js';
 import type { OverrideRow } from '../codec/row.js';

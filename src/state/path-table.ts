@@ -27,13 +27,13 @@ export abstract class PathTable<Record extends TrackedRow> {
   }
 
   /**
-   * Returns whether a namespace may add another record under its fair share. The last slots are
-   * reserved for the default namespace.
+   * Returns whether a namespace may add another record without exceeding its fair share of the
+   * table's size limit. Part of the limit is reserved for the default namespace.
    */
   hasCapacity(root: string): boolean {
     const usage = { limit: this.#limit, used: this.size };
-    // Fast path: if the namespace could add one even if it owned every record, there is no need to
-    // count its records.
+    // Fast path: skip counting the namespace's records if it would be within its fair share even if
+    // all records in the table were its own.
     if (withinFairShare({ ...usage, usedByClient: this.size }, () => false)) return true;
     let namespaceCount = 0;
     for (const path of this.byPath.keys())

@@ -1,7 +1,8 @@
 /**
- * Placeholder sessions. A placeholder session owns instances that stay in the catalog as suspects
- * after their own session has ended: after a restore, and while a timed-out suspect is still served
- * (`suspects.ts`). No client can attach to it. A server that registers again takes its node back.
+ * Placeholder sessions: sessions without a client, which own instances that stay in the catalog
+ * after their real session has ended. They are created after a restore from backup, and when a
+ * timed-out instance may still be alive (`suspects.ts`). An instance that registers again moves to
+ * its new session.
  */
 import { markAsSuspect } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
@@ -20,11 +21,14 @@ const PLACEHOLDER_LABELS: Readonly<Record<PlaceholderKind, string>> = {
 };
 const PLACEHOLDER_TIMEOUTS_MS: Readonly<Record<PlaceholderKind, number>> = {
   restore: RESTORED_SESSION_MS,
-  // This is only an upper bound. The leader removes each suspect after its service's suspect
-  // timeout.
+  // This is only an upper bound on the placeholder session's lifetime. The leader removes each
+  // timed-out instance earlier, after the suspect timeout configured for its service.
   loss: SUSPECT_TIMEOUT_MS_MAX,
 };
-/** The envelope for changes that no client requested. */
+/**
+ * A stand-in log entry header (envelope), with no sender or session, for state changes that no
+ * client requested.
+ */
 const INTERNAL_ENVELOPE: Envelope = {
   kind: 'expireSession',
   origin: { member: asMemberId(''), boot: 0, number: 0 },
@@ -52,8 +56,9 @@ export function endAllSessions(state: TreeState, context: EntryContext): void {
   state.suspects.removeWhere(() => true);
   const getRetainedData = (node: NodeRecord) =>
     isInstance(node) ? markAsSuspect(node.data) : undefined;
-  // Each placeholder reuses its session's id. All are created at one revision, and a revision can
-  // serve as the id of only one session.
+  // Give each placeholder session the id of the session that it replaces. A new session's id is
+  // normally its creation revision, which would not be unique because all placeholders are created
+  // at one revision.
   for (const session of [...state.sessions.values()])
     endSessionKeepingInstances(
       session,
@@ -89,8 +94,9 @@ export function endSessionKeepingInstances(
 type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'quotaKey' | 'identities'>;
 
 /**
- * Creates a placeholder session with the original owner's identities. It is marked as detached, so
- * that any client may take over its instance ids.
+ * Creates a session without a client to own instances whose real session has ended. It keeps the
+ * original owner's identities, and is marked as disconnected so that a new registration can replace
+ * its instances.
  */
 export function createPlaceholderSession(
   { member, namespace, quotaKey, identities }: OriginalOwner,

@@ -70,8 +70,9 @@ export class QuotaTable extends PathTable<QuotaRecord> {
   }
 
   /**
-   * Returns the quota that a write would exceed, if any. Each of `paths` is a child of the previous
-   * one, and `bytes` are added to the last. A write that does not increase usage is never rejected.
+   * Returns the quota that a write would exceed, if any. `paths` are the nodes being written, from
+   * ancestor to descendant, and the last one grows by `bytes`. A write that does not increase usage
+   * is never rejected.
    */
   findExceeded(paths: readonly string[], isNew: boolean, bytes: number): QuotaRecord | undefined {
     for (const record of this.#findCoveringQuotas(paths.at(-1)!)) {

@@ -1,9 +1,8 @@
 /**
- * Slab allocator for encoded node rows. Many rows share one slab, because separate objects would
- * cost each node several times its size. A slab is append-only and never reused, so anything that
- * refers to a row, such as an event, keeps seeing it unchanged. The live rows of a mostly dead slab
- * are moved to another slab. Invariant: at most three quarters of a full slab are dead, except for
- * slabs that have been evacuated.
+ * Slab allocator for encoded node rows. Many rows share one buffer (slab), because separate objects
+ * would use several times as much memory. A slab is append-only and never reused, so a watch event
+ * can keep referring to an old row. When more than three quarters of a full slab are obsolete rows,
+ * its live rows are moved to another slab.
  */
 import type { ByteWriter } from '../codec/byte-buffer.js';
 import {
@@ -28,11 +27,14 @@ export const NO_DATA = new Uint8Array(0);
  */
 const SLAB_BYTES = 16 * 1024;
 /**
- * Larger data is stored in its own array, so that it need not be copied when only the row's header
- * changes.
+ * Maximum size of node data that is stored inside its row. Larger data gets its own array, so that
+ * it need not be copied when only the node's metadata changes.
  */
 const INLINE_DATA_BYTES_MAX = 2 * 1024;
-/** A larger row gets a slab of its own. Long ACLs can make rows this large. */
+/**
+ * Maximum size of a row that shares a slab (allocation buffer) with other rows. A larger row, such
+ * as one with a long ACL, gets a slab of its own.
+ */
 const SHARED_ROW_BYTES_MAX = SLAB_BYTES / 4;
 /** Size of the prefix of each row: the lengths of its header and its data, four bytes each. */
 const LENGTHS_BYTES = 8;
@@ -132,7 +134,10 @@ export function writeStoredRow(row: StoredRow, writer: ByteWriter): void {
 export class RowStore {
   #activeSlab = new Slab(SLAB_BYTES);
 
-  /** Copies a header and data into a new row that replaces the owner's current row. */
+  /**
+   * Copies a header and data into a newly allocated row, which replaces the current row of the node
+   * record `owner`.
+   */
   put(owner: RowOwner, header: Uint8Array, data: Uint8Array): void {
     const { slab, large } = owner;
     const previousSize = bytesInSlab(owner);
@@ -164,7 +169,7 @@ export class RowStore {
     this.#release(slab, previousSize);
   }
 
-  /** Replaces the owner's current row with one that it had earlier. */
+  /** Restores an earlier version of a node record's row, when a transaction rolls back. */
   revertTo(owner: RowOwner, row: StoredRow): void {
     const { slab } = owner;
     const previousSize = bytesInSlab(owner);
@@ -172,7 +177,10 @@ export class RowStore {
     this.#release(slab, previousSize);
   }
 
-  /** Marks a removed owner's row as dead. The owner can still read it. */
+  /**
+   * Marks the row of a deleted node as reclaimable space in its slab. The row remains readable
+   * through the node's record.
+   */
   release(owner: RowOwner): void {
     this.#release(owner.slab, bytesInSlab(owner));
   }
@@ -196,8 +204,8 @@ export class RowStore {
   }
 
   #allocate(owner: RowOwner, length: number): void {
-    // Detach the owner first, so that an evacuation triggered by this allocation does not move its
-    // old row.
+    // Unlink the record from its old slab first. The allocation may trigger compaction of that
+    // slab, which must not copy the obsolete row.
     owner.slab = NO_SLAB;
     const slab = length > SHARED_ROW_BYTES_MAX ? new Slab(length) : this.#getSlabWithSpace(length);
     owner.slab = slab;

@@ -1,4 +1,7 @@
-/** Read-only access to the instances and suspects of services, for the leader and for queries. */
+/**
+ * Read-only access to each service's instances and suspects (timed-out instances that may still be
+ * alive), for the leader and for queries.
+ */
 import { buildInstance, decodeInstance, decodeSpec, SERVICES_ROOT } from '../codec/instance.js';
 import type { SuspectRow } from '../codec/record-row.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
@@ -11,7 +14,10 @@ import { readStatField } from './row-store.js';
 import { addressKey } from './suspects.js';
 import type { TreeState } from './tables.js';
 
-/** The fields of an instance that determine which suspects are served, with overrides applied. */
+/**
+ * The fields of a registered instance that the leader uses to decide whether to keep serving the
+ * service's timed-out instances. `state` reflects any operator drain.
+ */
 export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspect'> {
   readonly path: string;
   /** The owning session, or `NO_SESSION` for a static instance. */
@@ -23,11 +29,17 @@ export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
   readonly row: SuspectRow;
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
-  /** Whether the suspect is in the catalog, and therefore served to callers. */
+  /**
+   * Whether the timed-out instance is currently in the catalog, and therefore returned by
+   * discovery.
+   */
   readonly isListed: boolean;
 }
 
-/** A registration at some address and port. */
+/**
+ * Identifies an instance registration that uses a given address and port: its owning session and
+ * the revision at which it registered.
+ */
 export interface AddressClaim {
   readonly owner: SessionId;
   readonly claimRevision: Revision;
@@ -52,7 +64,10 @@ export class ServiceMembers {
     return this.#state.suspects.size > 0;
   }
 
-  /** The paths of the services that have suspects. */
+  /**
+   * Returns the paths of the services that have suspects (timed-out instances that may still be
+   * alive).
+   */
   servicesWithSuspects(): Iterable<string> {
     return this.#state.suspects.services();
   }
@@ -74,7 +89,10 @@ export class ServiceMembers {
       if (isInstance(node)) yield node.path;
   }
 
-  /** Returns the suspects of the service at this path, in unspecified order. */
+  /**
+   * Returns the suspects (timed-out instances that may still be alive) of the service at this path,
+   * in unspecified order.
+   */
   suspects(service: string): SuspectInfo[] {
     const { suspects, nodes } = this.#state;
     return suspects.inService(service).map((row) => {
@@ -87,7 +105,10 @@ export class ServiceMembers {
     });
   }
 
-  /** A suspect's instance as it was before the timeout, with an operator's drain applied. */
+  /**
+   * Rebuilds a timed-out instance from the data saved before its timeout, flagged as suspect and
+   * with any operator drain applied.
+   */
   toInstance({ path, data, revision, claimRevision }: SuspectRow): Instance {
     const { nodes, overrides } = this.#state;
     const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
@@ -102,8 +123,9 @@ export class ServiceMembers {
   }
 
   /**
-   * Returns the non-suspect instances of a namespace that were written after `time`, grouped by
-   * `addressKey`. It visits every instance but parses only the matching ones.
+   * Returns the registrations in a namespace that were written after `time`, grouped by address and
+   * port. Timed-out instances are skipped. It visits every instance node but parses only those that
+   * it returns.
    */
   claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
     const { nodes, suspects } = this.#state;

@@ -1,8 +1,8 @@
 /**
- * Sessions, the ephemeral nodes that they own, and the deduplication window of outcomes that makes
- * requests exactly-once. Invariant: the stored sequence numbers are consecutive and end at
- * `lastSeq`. Entries are never evicted from the window; when it is full, new requests are rejected
- * instead.
+ * Client sessions, with their ephemeral nodes and their deduplication window: the stored results of
+ * recent requests, which make retries exactly-once. Invariant: the stored sequence numbers are
+ * consecutive and end at `lastSeq`. A result is kept until the client acknowledges it; when the
+ * window is full, new requests are rejected.
  */
 
 import { UsageCounter } from '../admission/fair-share.js';
@@ -30,8 +30,9 @@ interface WindowEntry extends StoredOutcome {
 export type SessionFields = Omit<SessionRow, 'table' | 'window'>;
 
 /**
- * Why a placeholder session exists: a restore from backup, or a session timeout
- * (`placeholder-sessions.ts`). Append only, because the index is stored.
+ * The reasons for creating a placeholder session, which owns instances but has no client: a restore
+ * from backup, or a session timeout (`placeholder-sessions.ts`). Only append to this list, because
+ * the index is stored.
  */
 const PLACEHOLDER_KINDS = ['restore', 'loss'] as const;
 export type PlaceholderKind = (typeof PLACEHOLDER_KINDS)[number];
@@ -50,7 +51,8 @@ export function placeholderSecretHash(id: SessionId, placeholderKind: Placeholde
 }
 
 function detectPlaceholderKind({ id, secretHash }: SessionFields): PlaceholderKind | undefined {
-  // Fast path that rules out almost all real sessions.
+  // Fast path: bytes 1 and 2 of a placeholder session's synthetic hash are zero, which is almost
+  // never true of a real secret's hash.
   if (secretHash[1] !== 0 || secretHash[2] !== 0) return undefined;
   return PLACEHOLDER_KINDS.find((placeholderKind) =>
     constantTimeEqual(secretHash, placeholderSecretHash(id, placeholderKind)),
@@ -71,19 +73,22 @@ export class SessionRecord extends PlainRow implements SessionFields {
   lastSeq: number;
   /** The revision of the session's latest activity that went through the log. */
   lastRevision: Revision;
-  /** The member that the session last attached to. */
+  /** The cluster member through which the session's client last connected. */
   member: MemberId;
   readonly namespace: string;
   readonly quotaKey: string;
   identities: readonly string[];
   readonly ephemerals = new Set<NodeRecord>();
-  /** Set for a placeholder session, which only keeps suspect instances in the catalog. */
+  /**
+   * Undefined for a normal session. For a placeholder session, which has no client and only keeps
+   * instances in the catalog, it says whether a restore or a timeout created it.
+   */
   readonly placeholderKind: PlaceholderKind | undefined;
   readonly #window = new Fifo<WindowEntry>();
   #windowBytes = 0;
   /**
-   * The number of leading window entries whose hashes are included in `#windowHigh` and
-   * `#windowLow`.
+   * The number of stored request results, counted from the oldest, whose hashes have already been
+   * added to the running sums `#windowHigh` and `#windowLow`.
    */
   #hashedCount = 0;
   #windowHigh = 0;
@@ -110,8 +115,8 @@ export class SessionRecord extends PlainRow implements SessionFields {
   }
 
   /**
-   * Builds a session from its row. Returns undefined if the window has gaps or does not end at
-   * `lastSeq`.
+   * Builds a session from its checkpoint row. Returns undefined if the sequence numbers of its
+   * stored request results have gaps or do not end at `lastSeq`.
    */
   static load({ window, ...fields }: SessionRow): SessionRecord | undefined {
     const session = new SessionRecord({ ...fields, secretHash: fields.secretHash.slice() });
@@ -149,14 +154,19 @@ export class SessionRecord extends PlainRow implements SessionFields {
     return position < 0 ? undefined : this.#window.at(position);
   }
 
-  /** Appends an outcome to the window. It must have the next sequence number. */
+  /**
+   * Stores a request's result for deduplicating retries. Its sequence number must be `lastSeq + 1`.
+   */
   store(storedOutcome: StoredOutcome): void {
     assert(storedOutcome.seq === this.lastSeq + 1, 'outcome stored out of order');
     this.#push(storedOutcome);
     this.lastSeq = storedOutcome.seq;
   }
 
-  /** Drops the outcomes below `ackedSeq`. A value lower than an earlier one has no effect. */
+  /**
+   * Drops the stored request results that the client has acknowledged: those with a sequence number
+   * below `ackedSeq`.
+   */
   trim(ackedSeq: number): void {
     const dropCount = Math.min(ackedSeq - 1 - this.lastSeq + this.windowCount, this.windowCount);
     for (let remaining = dropCount; remaining > 0; remaining--) this.#dropFirst();
@@ -235,8 +245,8 @@ export class SessionTable {
   }
 
   /**
-   * Counts the sessions in a namespace. Placeholder sessions of timed-out suspects have no client
-   * and are not counted.
+   * Counts the sessions in a namespace, excluding the clientless placeholder sessions that keep
+   * timed-out instances listed.
    */
   countIn(namespace: string): number {
     let count = 0;
@@ -265,8 +275,8 @@ function secretKey(secretHash: Uint8Array): string {
 }
 
 /**
- * Returns the size charged to the window for an outcome. It approximates the memory use and is the
- * same on every member.
+ * Estimates the memory used by a stored request result, which counts against the session's
+ * `SESSION_WINDOW_BYTES_MAX`. The estimate is the same on every member.
  */
 function outcomeBytes(outcome: Outcome): number {
   switch (outcome.type) {

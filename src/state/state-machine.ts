@@ -43,8 +43,8 @@ export type { Reapable, SettingsView } from './view.js';
 
 export interface ApplyResult {
   /**
-   * The command's result. Undefined if the entry is not the next request from its origin, in which
-   * case it is a no-op without a response.
+   * The command's result. Undefined if the entry was skipped because it is a duplicate, or is out
+   * of order among the requests that its member forwarded. No response is sent for a skipped entry.
    */
   readonly applied: CommandResult | undefined;
   readonly events: readonly TreeEvent[];
@@ -54,7 +54,7 @@ export interface ApplyResult {
    * for it.
    */
   readonly missingGrant?: string;
-  /** The registrations that the entry ended. */
+  /** The instances that this log entry deregistered or replaced. */
   readonly departures?: readonly PendingDeparture[];
 }
 
@@ -80,8 +80,8 @@ export interface RegistrationPreview {
 }
 
 /**
- * The origin for dry runs. Its request number is nonzero, so that it is authorized like a client
- * request and not like a leader command.
+ * The stand-in sender of dry runs. Its request number is nonzero because number 0 marks the
+ * leader's own commands, which skip authorization.
  */
 const DRY_RUN_ORIGIN = { member: asMemberId('0'.repeat(16)), boot: 0, number: 1 };
 const SKIPPED: ApplyResult = { applied: undefined, events: NO_EVENTS };
@@ -159,8 +159,9 @@ export class Tree extends TreeView {
   }
 
   /**
-   * Applies an entry that cannot be decoded as a command. If its envelope is readable, the request
-   * is counted and rejected, so that later requests are not blocked.
+   * Applies a log entry that cannot be decoded as a command. If its header is readable, the request
+   * is rejected but still uses up its sequence number, so that the sender's later requests are not
+   * blocked by a gap.
    */
   applyUndecodable(context: EntryContext, envelope?: Envelope): ApplyResult {
     this.advance(context.revision);
@@ -204,7 +205,10 @@ export class Tree extends TreeView {
     return this.state.tracker.digest.toHex();
   }
 
-  /** Freezes the rows that changed since the last call, as of the current revision. */
+  /**
+   * Takes a copy-on-write snapshot of the rows that changed since the last call, for writing an
+   * incremental checkpoint at the current revision.
+   */
   takeDirty(): DirtyRows {
     return this.state.tracker.takeDirty(this.revision);
   }
@@ -251,10 +255,11 @@ export interface State {
 }
 
 /**
- * Enforces ordering and exactly-once semantics for a session's request (contract 3). A request from
- * an older attachment, a duplicate, or one that follows a gap is handled here and changes nothing.
+ * Enforces ordering and exactly-once semantics for a session's request (contract 3). A duplicate
+ * gets its stored result. A request from a superseded connection, or one that skips a sequence
+ * number, is rejected.
  *
- * Returns the result if the body must not be applied. Otherwise sets `applyContext.session` and
+ * Returns the result if the command must not be applied. Otherwise sets `applyContext.session` and
  * returns undefined.
  */
 function admitRequest(applyContext: ApplyContext, bodyHash: number): CommandResult | undefined {

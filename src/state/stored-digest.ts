@@ -11,8 +11,8 @@ export class StoredDigest {
   #isDamaged = false;
 
   /**
-   * Adds a row. A session is hashed as its header plus each stored outcome. All other rows are
-   * hashed as raw bytes, and node rows are not decoded at all.
+   * Adds an encoded checkpoint row to the digest. Session rows are decoded first, because their
+   * stored request results are hashed individually. All other rows are hashed as raw bytes.
    */
   add(key: Uint8Array, value: Uint8Array): void {
     const isNode = isNodeRow({ key });

@@ -1,11 +1,12 @@
 /**
- * The table of suspects: instances that timed out and are still within their service's suspect
- * timeout. A row holds everything needed to put the instance back into the catalog. The leader
- * decides whether it is *listed* there (`server/leader/suspect-monitor.ts`).
+ * The table of suspects: instances that timed out recently but may still be alive. Each row holds
+ * everything needed to put the instance back into the catalog. The leader decides whether a suspect
+ * is *listed*, that is, returned by discovery (`server/leader/suspect-monitor.ts`).
  *
- * - After a session timeout, a listed suspect is a node of a placeholder session
- *   (`placeholder-sessions.ts`). An unlisted one has no node, like any deregistered instance.
- * - After a probe timeout, the node stays with its session. It is UP while listed, otherwise DOWN.
+ * - After a session timeout, a listed suspect's node is owned by a clientless placeholder session
+ *   (`placeholder-sessions.ts`). An unlisted suspect has no node.
+ * - After a health probe timeout, the node stays with its session. It is UP while listed, otherwise
+ *   DOWN.
  */
 
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
@@ -44,23 +45,35 @@ export class SuspectTable {
     return this.#byPath.get(path)?.row;
   }
 
-  /** The paths of the services that have suspects. */
+  /**
+   * Returns the paths of the services that have suspects (timed-out instances that may still be
+   * alive).
+   */
   services(): Iterable<string> {
     return this.#byService.keys();
   }
 
-  /** Returns the suspects of the service at this path. The order differs between members. */
+  /**
+   * Returns the timed-out instances (suspects) of the service at this path. The order is not
+   * deterministic across members, so sort the result before using it to change state.
+   */
   inService(service: string): SuspectRow[] {
     return [...(this.#byService.get(service) ?? [])].map(({ row }) => row);
   }
 
-  /** The suspects with the namespace, address and port of this node, sorted by path. */
+  /**
+   * Returns the timed-out instances (suspects) that have the same namespace, address and port as
+   * this node, sorted by path.
+   */
   findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
     const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);
     return rows.sort((a, b) => comparePaths(a.path, b.path));
   }
 
-  /** Whether the table, and the namespace's share of it, can take this instance. */
+  /**
+   * Returns whether another timed-out instance fits within the table's count and byte limits, and
+   * within its namespace's fair share of them.
+   */
   hasCapacity({ path, data }: Pick<SuspectRow, 'path' | 'data'>): boolean {
     const root = extractNamespaceRoot(path);
     const usage = {
@@ -79,7 +92,8 @@ export class SuspectTable {
   }
 
   load(row: SuspectRow): TrackedRow {
-    // Copy the data, which is a view of a slab or checkpoint buffer that must not be kept alive.
+    // Copy the data. It is a slice of a larger shared buffer, which this row would otherwise keep
+    // from being garbage collected.
     const record = new RetainedRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
     this.#byPath.set(row.path, record);
     addTo(this.#byService, parentPath(row.path)!, record);

@@ -122,7 +122,8 @@ export class TreeState {
   }
 
   /**
-   * Replaces the row of a linked node. If `content` is omitted, the data and author stay the same.
+   * Replaces the stored row of a node that is already in the tree. If `content` is omitted, the
+   * data and author stay the same.
    */
   rewrite(node: NodeRecord, stat: NodeStat, content?: NodeContent): void {
     const { data, author } = content ?? { data: node.data, author: readAuthorBytes(node) };
@@ -130,7 +131,10 @@ export class TreeState {
     this.write(node, stat, { data, author });
   }
 
-  /** Restores an earlier row of a linked node. */
+  /**
+   * Restores an earlier version of a node's stored row and updates size and quota usage. Used to
+   * roll back a transaction.
+   */
   revertRow(node: NodeRecord, row: StoredRow): void {
     this.#chargeDataChange(node, readDataLength(row));
     this.rows.revertTo(node, row);
@@ -260,7 +264,10 @@ class ClusterVersion {
     return this.#record?.row.version ?? FIRST_VERSION;
   }
 
-  /** Whether the next version is enabled without an operator request. */
+  /**
+   * Whether the cluster upgrades to the next cluster version automatically, without an operator
+   * request.
+   */
   get isAuto(): boolean {
     return this.#record?.row.isAuto ?? false;
   }
@@ -289,9 +296,9 @@ class ClusterVersion {
 }
 
 /**
- * Deduplicates forwarded requests. For each member that ever forwarded one, it stores the member's
- * boot and its last applied request number. Only the next number is accepted, so an entry that
- * reaches the log twice is applied once.
+ * Deduplicates the requests that members forward to the leader. For each member, it stores the boot
+ * number (which increases on every restart) and the last applied request number. Only the next
+ * number is accepted, so an entry that reaches the log twice is applied once.
  */
 class OriginTable {
   readonly #byMember = new Map<MemberId, RetainedRow<Mutable<OriginRow>>>();
@@ -301,7 +308,10 @@ class OriginTable {
     this.#tracker = tracker;
   }
 
-  /** Returns whether this request is the next one from its origin, and records it if so. */
+  /**
+   * Returns whether this request has the next expected number from the member that forwarded it,
+   * and records the number if so.
+   */
   accept({ member, boot, number }: Origin): boolean {
     if (number === 0) return true;
     const record = this.#byMember.get(member);

@@ -20,7 +20,8 @@ export function findExpiringTokens(
   { rbac, sessions }: Pick<TreeState, 'rbac' | 'sessions'>,
   now: number,
 ): ExpiringToken[] {
-  // Sessions are scanned only while a short-lived token is due.
+  // Collect the identities that sessions use lazily. The scan is needed only if a short-lived token
+  // is about to expire.
   let inUse: ReadonlySet<string> | undefined;
   const isInUse = (identity: string): boolean => {
     inUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
@@ -37,8 +38,9 @@ export function findExpiringTokens(
 }
 
 /**
- * Returns whether a token is due for an expiry warning. It never is in the first half of its TTL,
- * so a token that is rotated on time causes no warning.
+ * Returns whether a token is close enough to its expiry, or expired recently enough, to warrant a
+ * warning. There is no warning in the first half of its TTL, so a token that is rotated on time
+ * never causes one.
  */
 function isDue({ expiresAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
   const remainingMs = expiresAt - now;

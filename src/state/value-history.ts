@@ -79,8 +79,8 @@ interface PathHistory {
   readonly path: string;
   readonly partition: HistoryPartition;
   /**
-   * The path's old values, oldest first. The array is recreated on each change, because V8 grows an
-   * array to 17 slots, which most paths never need.
+   * The path's old values, oldest first. The array is copied on each change instead of using
+   * `push`, which makes V8 reserve 17 slots that most paths never need.
    */
   records: readonly ValueHistoryRecord[];
   bytes: number;
@@ -160,14 +160,17 @@ export class ValueHistoryRecord extends TrackedRow implements RowOwner {
 }
 
 /**
- * Returns whether a value was current for long enough to be retained, regardless of which actor
- * overwrites it.
+ * Returns whether a node's value stayed unchanged for at least `VALUE_HISTORY_STABLE_MS`. Such a
+ * value is always saved to the value history when it is overwritten.
  */
 export function wasValueStable(modifyTime: number, time: number): boolean {
   return time - modifyTime >= VALUE_HISTORY_STABLE_MS;
 }
 
-/** Decodes the value in a node's row. For an old value, `end` is the change that replaced it. */
+/**
+ * Decodes a node's current or previous value from its row. For a previous value, `replacement`
+ * describes the change that replaced it.
+ */
 export function decodeNodeVersion(row: StoredRow, end?: Replacement): NodeVersion {
   const { stat, author = NO_AUTHOR, acl } = readRowHeader(row);
   const { modifyRevision, modifyTime, version } = stat;
@@ -186,7 +189,10 @@ function toAuditEntry(replaced: readonly ValueHistoryRecord[]): DisplayedAuditEn
   return { revision, time, action, subject, actor: by.actor, reason: by.reason };
 }
 
-/** Returns the bytes charged for one value, including overhead. */
+/**
+ * Returns the bytes that one old value counts against the value history's size limits, including
+ * overhead.
+ */
 function computeValueSize(row: StoredRow): number {
   return VALUE_HISTORY_OVERHEAD_BYTES + bytesInSlab(row) + (row.large?.length ?? 0);
 }
@@ -196,7 +202,9 @@ function computeValueSize(row: StoredRow): number {
  * middle stay in the array until they make up half of it.
  */
 class RecordQueue {
-  /** The records. Slots before the oldest one are undefined. */
+  /**
+   * The queued records, oldest first. Slots before `#head` have been dequeued and are undefined.
+   */
   #records: (ValueHistoryRecord | undefined)[] = [];
   #head = 0;
   size = 0;
@@ -207,8 +215,8 @@ class RecordQueue {
   }
 
   /**
-   * Updates the queue after one of its records was removed. That is usually the oldest, which is
-   * released immediately.
+   * Updates the queue after one of its records was marked as removed. Removed records at the head
+   * are dropped immediately; others are dropped by a later compaction.
    */
   onRecordRemoved(): void {
     this.size--;
@@ -240,14 +248,17 @@ class RecordQueue {
   }
 }
 
-/** Returns the bytes charged for a path in addition to its values. */
+/**
+ * Returns the bytes that a path counts against the value history's size limit, in addition to the
+ * size of its values.
+ */
 function computePathOverhead({ path }: PathHistory): number {
   return VALUE_HISTORY_OVERHEAD_BYTES + path.length;
 }
 
 /**
- * Picks the path's oldest value for eviction, or its oldest short-lived value if it has too many of
- * those.
+ * Picks which old value of a path to evict. This is the oldest value, unless the path has too many
+ * short-lived (quickly overwritten) values, in which case it is the oldest of those.
  */
 function pickRecordToEvict({ records }: PathHistory): ValueHistoryRecord {
   const shortLived = records.filter((record) => record.isShortLived);
@@ -404,9 +415,9 @@ export class ValueHistory {
   }
 
   /**
-   * Returns whether the path has recorded too many short-lived values recently. Without this limit,
-   * clients that write alternately would evict long-lived values and add a cost to every write. The
-   * limit also holds when the clock is set back, because timestamps then stand still.
+   * Returns whether too many short-lived (quickly overwritten) values of this path were saved
+   * recently. Without this rate limit, clients that take turns writing a node would evict its
+   * long-lived values and slow down every write.
    */
   #isRateLimited(path: string, time: number): boolean {
     const shortLived = this.listForPath(path).filter((record) => record.isShortLived);

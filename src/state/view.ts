@@ -66,7 +66,10 @@ export interface SettingsView {
   readonly revision: Revision;
 }
 
-/** A node that the leader deletes once it has observed it idle for long enough. */
+/**
+ * An empty container or TTL node, which the leader deletes automatically once it has stayed
+ * unchanged for long enough.
+ */
 export interface Reapable {
   readonly path: string;
   readonly kind: 'container' | 'ttl';
@@ -105,8 +108,8 @@ export interface PathsRequest {
 }
 
 /**
- * A placeholder session, which has no client and owns suspect instances
- * (`placeholder-sessions.ts`).
+ * A placeholder session: a session without a client, which owns instances that timed out or were
+ * restored from a backup (`placeholder-sessions.ts`).
  */
 export interface PlaceholderSessionView {
   readonly session: SessionId;
@@ -115,7 +118,10 @@ export interface PlaceholderSessionView {
   readonly placeholderKind: PlaceholderKind;
   /** When the placeholder was created, in Unix milliseconds by the leader's clock. */
   readonly since: number;
-  /** The paths of the instances that it owns. Empty once all have been reclaimed. */
+  /**
+   * The paths of the instances that the placeholder session owns. Empty once all of them have
+   * registered again or were removed.
+   */
   readonly paths: readonly string[];
 }
 
@@ -157,7 +163,10 @@ export class TreeView {
     return this.state.version.current;
   }
 
-  /** Whether the cluster version is raised without an operator request. */
+  /**
+   * Whether the cluster upgrades to the next cluster version automatically, without an operator
+   * request.
+   */
   get isVersionAuto(): boolean {
     return this.state.version.isAuto;
   }
@@ -245,7 +254,10 @@ export class TreeView {
     return session && toSessionInfo(session);
   }
 
-  /** Returns the number of open sessions charged to a quota key (`admission/fair-share.ts`). */
+  /**
+   * Returns the number of open sessions that count against the quota of the client identified by
+   * `key` (`admission/fair-share.ts`).
+   */
   countSessionsForQuotaKey(key: string): number {
     return this.state.sessions.countByQuotaKey.get(key);
   }
@@ -272,7 +284,10 @@ export class TreeView {
     for (const session of this.state.sessions.values()) yield toSessionInfo(session);
   }
 
-  /** Yields the placeholder sessions, which own suspect instances and have no client. */
+  /**
+   * Yields the placeholder sessions, which have no client and own instances that timed out or were
+   * restored from a backup.
+   */
   *placeholderSessions(): Iterable<PlaceholderSessionView> {
     const { placeholders } = this.state.sessions;
     for (const {
@@ -300,8 +315,8 @@ export class TreeView {
   }
 
   /**
-   * Yields each session and whether the policy revokes any part of it. Sessions may open and close
-   * during the iteration.
+   * Yields each session and whether the current access rules require ending it or removing any of
+   * its instances. Sessions may open and close during the iteration.
    */
   reviewAllSessions(time: number): Iterable<SessionReview> {
     return reviewSessions(this.state, time);
@@ -363,12 +378,15 @@ export class TreeView {
     return { paths: paths.slice(0, limit), more: paths.length > limit };
   }
 
-  /** Returns the departures of a service, or of one of its instance ids, oldest first. */
+  /**
+   * Returns the records of when and why a service's instances were deregistered, oldest first,
+   * optionally only for one instance id.
+   */
   departures(service: string, id?: string): Departure[] {
     return this.state.departures.listForService(service, id);
   }
 
-  /** Returns the recorded departures of all services after a revision, oldest first. */
+  /** Returns the records of all instances that were deregistered after a revision, oldest first. */
   departuresSince(revision: Revision): Iterable<RecordedDeparture> {
     return this.state.departures.since(revision);
   }
@@ -457,7 +475,7 @@ export class TreeView {
     return this.state.quotas.usages();
   }
 
-  /** Yields the nodes that the leader may reap. It visits only container and TTL nodes. */
+  /** Yields the empty container and TTL nodes that the leader may delete automatically. */
   *reapables(): Iterable<Reapable> {
     for (const node of this.state.reapCandidates) {
       if (!isReapable(node)) continue;
@@ -469,8 +487,9 @@ export class TreeView {
   }
 
   /**
-   * Returns the number of the last applied request from this boot of a member, or 0 if this is not
-   * the member's recorded boot.
+   * Returns the number of the last applied request that a member forwarded since its restart
+   * numbered `boot`. Returns 0 if the last applied request came from a different run of that
+   * member.
    */
   originNumber(member: MemberId, boot: number): number {
     const origin = this.state.origins.get(member);
@@ -478,7 +497,8 @@ export class TreeView {
   }
 
   /**
-   * Returns the latest boot of a member from which a request was applied, or 0 if there is none.
+   * Returns the boot number (restart counter) that a member had when it forwarded its last applied
+   * request, or 0 if it has forwarded none.
    */
   originBoot(member: MemberId): number {
     return this.state.origins.get(member)?.boot ?? 0;

@@ -1,8 +1,8 @@
 /**
- * The checkpoint store: the current state directory, named by a pointer file, and at most one
- * directory that is being installed. The pointer only moves to a directory that has been flushed
- * and verified. A log that starts from an installed snapshot names the directory that it needs, so
- * if the pointer is behind at startup, the switch is completed then.
+ * Manages the directories that hold checkpoints of the state. A pointer file names the current
+ * directory; at most one other exists while a snapshot is being installed. The pointer moves only
+ * to a directory that has been flushed and verified. The Raft log also records which directory it
+ * needs, so a switch that a crash interrupted is completed at startup.
  */
 import { assert } from '../lib/assert.js';
 import type { Disk } from '../lib/environment.js';
@@ -247,8 +247,8 @@ export class CheckpointStore {
   }
 
   /**
-   * Aborts an install. A verified directory is kept, because the log may already refer to it even
-   * if the log reset failed. The next startup decides.
+   * Aborts a snapshot install. Its directory is kept if it was already verified, because the Raft
+   * log may refer to it. The next startup then either switches to it or deletes it.
    */
   async #abort(unfinished: StateDirectory, keep: boolean): Promise<void> {
     this.#install = undefined;
@@ -265,8 +265,8 @@ interface InstallDeps {
 }
 
 /**
- * One checkpoint installation. Call `add` for all rows, then `finish`. The caller then resets its
- * log to `name` and calls `switchTo`.
+ * The installation of one checkpoint fetched from another member. Call `add` for all rows, then
+ * `finish`. Then reset the Raft log to refer to the new directory (`name`), and call `switchTo`.
  */
 export class CheckpointInstall {
   /** The name of the new state directory. `LogStore.reset` records it. */

@@ -40,8 +40,8 @@ export interface Identity {
   /** Name of the member that owns the directory. Unset only in tests. */
   readonly name?: string | undefined;
   /**
-   * Set if the cluster moved on to this newer epoch without the member. The member then no longer
-   * serves its own epoch.
+   * Set if the cluster has started this newer epoch without the member, as after a disaster
+   * recovery. The member then refuses to serve its outdated data.
    */
   readonly endedBy?: ClusterEpoch | undefined;
   /** The HOST:PORT at which peers reached this member during its last boot. */
@@ -83,7 +83,8 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { boot, name, peerAddress } = identity;
   const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
   const { clusterId, generation, nonce } = clusterEpoch ?? {};
-  // `mark` and `founders` are the stored keys of the nonce and the initial configuration.
+  // In the file, the cluster epoch's nonce is stored under the key `mark`, and the initial
+  // configuration under `founders`.
   return writeStoredJson(disk, IDENTITY_FILE, {
     memberId,
     clusterId,
@@ -99,8 +100,8 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
 }
 
 /**
- * Origin of clock-based boot numbers. Counted in seconds from this date, a boot number takes four
- * bytes in each command until 2031.
+ * The date from which boot numbers, which identify each start of a member, are counted in seconds.
+ * A recent date keeps them small: the varint in each log entry takes four bytes until 2031.
  */
 const BOOT_CLOCK_ORIGIN_MS = Date.UTC(2023, 0);
 

@@ -406,8 +406,9 @@ class MemoryFile {
     return {
       succeed: () => {
         for (const pending of covered) if (!pending.isLost) this.#makeDurable(pending);
-        // Drop the covered changes, including those lost by an earlier sync, so that they cannot
-        // overwrite newer durable data.
+        // Remove all changes that this sync covered from the pending list. That includes writes
+        // lost by an earlier failed sync, which could otherwise overwrite newer data in a simulated
+        // power loss.
         this.#pending = this.#pending.filter((entry) => !covered.has(entry));
       },
       fail: () => {
@@ -447,8 +448,9 @@ class MemoryFile {
   }
 
   /**
-   * Ensures that a change lost by a failed sync cannot reappear over the range where `newer` has
-   * become durable.
+   * Patches the writes lost by an earlier failed sync with the bytes of `newerChange`, which is now
+   * durable. If a simulated power loss later applies such a write, it then cannot overwrite the
+   * newer data.
    */
   #supersedeLostWrites(newer: PendingChange): void {
     const newerIndex = this.#pending.indexOf(newer);

@@ -3,10 +3,10 @@
  * once the cluster is known, the log and checkpoints together. It then reconciles the log with the
  * checkpoint:
  *
- * - A checkpoint that is ahead of the log becomes the log's base.
- * - A log that starts after the checkpoint is reported as damage, because the entries in between
- *   are gone.
- * - A member whose state is unusable starts over empty, in quarantine.
+ * - If the checkpoint is ahead of the log, the log restarts after the checkpoint.
+ * - If there is a gap between the checkpoint and the first log entry, it is reported as corruption.
+ * - If the checkpoint is unusable, the member starts with empty data and does not vote until it has
+ *   caught up (quarantine).
  */
 
 import { randomInt } from 'node:crypto';
@@ -52,7 +52,7 @@ export interface OpenedLog {
    * checkpoint.
    */
   readonly checkpoint: CheckpointMeta | undefined;
-  /** The cluster version at index 0. */
+  /** The cluster version with which the cluster was created, before any log entry. */
   readonly firstVersion: number;
   /**
    * If set, the reason why the state cannot be restored from this disk. The member must then
@@ -185,8 +185,9 @@ export class MemberStorage {
   }
 
   /**
-   * Discards an unusable state: the state and the log are moved aside, and both start empty. The
-   * quarantine record is written first, so that any later open, even after a crash, resets both.
+   * Discards a corrupt state: renames the checkpoint and log files for diagnosis, and reopens both
+   * empty. The intent is first recorded on disk (in the quarantine record), so the reset is
+   * completed even after a crash.
    */
   async startOver(reason: string): Promise<OpenedLog> {
     const opened = this.#opened;
@@ -225,9 +226,9 @@ async function reconcileLogAndCheckpoint(
 }
 
 /**
- * Restarts the log at a checkpoint that is ahead of its last entry. That is safe because applied
- * entries are committed, so the checkpoint replaces them. However, if the log has not even recorded
- * the checkpoint's term, it has lost its tail and possibly a vote, and the member is quarantined.
+ * Restarts the log at a checkpoint that is ahead of the log's last entry. This is safe because the
+ * checkpoint contains only committed entries. If the log does not even know the checkpoint's term,
+ * it may also have lost a vote, so the member is quarantined (barred from voting).
  */
 async function resetLogToCheckpoint(
   opened: { readonly log: LogStore; readonly recovered: RecoveredLog },

@@ -1,8 +1,8 @@
 /**
- * The storage interfaces under the checkpoint store. `StateDatabase` is one directory of sorted
- * rows that is changed by atomic batches, and `StateDatabases` creates, lists and removes such
- * directories. After a crash, a directory reflects some completed batch; `settle` guarantees that
- * it is the latest one.
+ * The database interfaces that the checkpoint store uses. `StateDatabase` is one directory of
+ * sorted rows that is changed by atomic batches, and `StateDatabases` creates, lists and removes
+ * such directories. After a crash, a directory contains only whole batches, but may lack the latest
+ * ones unless they were written durably.
  */
 
 import { crc32 } from 'node:zlib';

@@ -47,18 +47,22 @@ export interface RecoveredLog {
    */
   readonly base: SnapshotMeta;
   /**
-   * The checkpoint directory that the base refers to, if the base came from an installed snapshot.
+   * The checkpoint directory that holds the snapshot after which the log starts. Set only if that
+   * snapshot was fetched from another member.
    */
   readonly checkpoint: string | undefined;
   readonly runs: readonly LogBatch[];
   /**
-   * The reason for the quarantine, if the member is quarantined. It does not vote until it has
-   * fetched the lost entries again.
+   * Why the member is quarantined, or undefined if it is not. A quarantined member has lost log
+   * entries or state, and does not vote until it has fetched them again.
    */
   readonly damage: string | undefined;
   /** False if the damage may have lost a vote. The member must then rejoin under a new ID. */
   readonly hardStateIntact: boolean;
-  /** If true, the caller must move this log's checkpoints aside and then call `finishStartOver`. */
+  /**
+   * True if the member is in the middle of discarding corrupt data. The caller must then rename the
+   * checkpoint directories out of the way and call `finishStartOver`.
+   */
   readonly startsOver: boolean;
   /** Length in bytes of the torn tail that recovery truncated. */
   readonly cutBytes: number;
@@ -67,8 +71,8 @@ export interface RecoveredLog {
 interface QuarantineOptions {
   readonly hardStateIntact: boolean;
   /**
-   * If true, the next open moves the log and the state aside and starts both empty. Otherwise they
-   * are kept.
+   * If true, the log and the checkpoint are discarded (renamed for diagnosis) the next time the
+   * storage is opened, and both start empty. Otherwise they are kept.
    */
   readonly startsOver?: boolean;
 }
@@ -83,8 +87,8 @@ export interface WalOptions {
    */
   readonly random: Random;
   /**
-   * Timer for the durability marker that is written when the log goes idle. Without a timer, no
-   * idle marker is written.
+   * Timer used to write an empty frame shortly after the log goes idle. That frame lets recovery
+   * tell corruption of the last real frame from a torn write. Without a timer, none is written.
    */
   readonly timer?: Pick<Time, 'after'>;
   readonly clock?: Pick<Clock, 'nowMs'>;
@@ -94,8 +98,9 @@ export interface WalOptions {
 }
 
 /**
- * How long the log must be idle before it writes a marker. A marker is an empty frame that proves
- * that the previous frame was durable.
+ * How long the write-ahead log must be idle before it appends an empty frame (a marker). The marker
+ * shows recovery that the previous frame was fully written, so damage to it is corruption and not a
+ * torn write.
  */
 const IDLE_MARKER_DELAY_MS = 50;
 
@@ -150,8 +155,8 @@ class Wal {
   }
 
   /**
-   * Writes a marker to record that the recovered entries are durable, and completes any trim that a
-   * crash interrupted.
+   * Appends an empty frame to record that the recovered entries are durable, and deletes any
+   * obsolete segment files that a crash left behind.
    */
   async initialize(): Promise<void> {
     await this.#writeMarker();
@@ -220,8 +225,8 @@ class Wal {
   }
 
   /**
-   * Records that the state has been moved aside too, so that the next open keeps the new log and
-   * state.
+   * Clears the `startsOver` flag in the quarantine record once the corrupt checkpoint has been
+   * discarded, so that the next startup keeps the new log and checkpoint.
    */
   async finishStartOver(): Promise<void> {
     const record = await readQuarantine(this.#disk, this.#current.number + 1);
@@ -318,8 +323,8 @@ class Wal {
   }
 
   /**
-   * Starts a new segment. The new segment is made durable before the old one is sealed, because
-   * recovery treats a sealed last segment as damage.
+   * Starts a new segment file. It is synced to disk before the old segment gets its end-of-segment
+   * record (seal), because recovery treats a sealed segment without a successor as data loss.
    */
   async #rotate(position: LogPosition, hardState: HardState): Promise<void> {
     const previousSegment = this.#current;
@@ -408,7 +413,10 @@ class Batch {
    * durable.
    */
   isMarker = true;
-  /** Set if the batch ends with a reset. The next segment starts at this position. */
+  /**
+   * Set if the batch ends by resetting the log to an installed snapshot. A new segment file is then
+   * started at this log position.
+   */
   resetTo: LogPosition | undefined;
   readonly done: Promise<void>;
   resolve!: () => void;
@@ -424,8 +432,8 @@ class Batch {
       this.resolve = resolve;
       this.reject = reject;
     });
-    // Suppress the unhandled rejection for a marker that no caller awaits. Callers that do await
-    // the promise still see the failure.
+    // Suppress the unhandled rejection for a batch that no caller awaits, such as the empty one
+    // written when the log goes idle. Callers that do await the promise still see the failure.
     this.done.catch(() => {});
   }
 

@@ -141,8 +141,8 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
 }
 
 /**
- * Plans the members and their network. IDs are random regardless of the seed, so that another
- * cluster's clients are never mistaken for ours.
+ * Creates the member identities and the in-memory network of a test cluster. Member IDs are random
+ * regardless of the seed, so that two test clusters never have the same cluster ID.
  */
 function planCluster(
   members: number,

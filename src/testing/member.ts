@@ -311,9 +311,8 @@ export const TEST_TUNING: Tuning = {
 };
 
 /**
- * Host of the TCP proxies in front of the members. Each proxy keeps its port across restarts and
- * forwards to the member's current protocol server. While the member is paused, all connections
- * stall, including new ones. When it is killed, they are reset.
+ * Loopback address of the TCP proxies that give each test member a stable port across restarts and
+ * simulate pauses and kills.
  */
 const HOST = '127.0.0.1';
 

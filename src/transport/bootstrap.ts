@@ -1,10 +1,9 @@
 /**
- * Cluster bootstrap. Every initial member polls every other one for its identity, until all of them
- * report the same member IDs; only then is the cluster ID computed. A member never forms a cluster
- * alone, from an unconfirmed member list, or on top of an existing cluster: a member that lost its
- * disk discovers here that it already belonged to one. If members of several clusters respond, it
- * waits until only one cluster remains. It keeps responding after bootstrap, for initial members
- * that start late.
+ * Bootstrap of a new cluster. Each initial member polls the others for their member IDs until all
+ * report the same list, and only then computes the cluster ID. A member never forms a cluster
+ * alone, or if a peer reports an existing cluster, as happens after it lost its own disk. If peers
+ * report several clusters, it waits until only one remains. It keeps answering polls after
+ * bootstrap, for initial members that start late.
  */
 
 import { createHash } from 'node:crypto';
@@ -65,8 +64,8 @@ const REQUEST_TIMEOUT_MS = 1_000;
  */
 const REQUEST_TIMEOUT_MS_MAX = 8_000;
 /**
- * Timeout for the startup probe for a duplicate process at a member's address. A refused connection
- * ends the probe immediately.
+ * Timeout for the check at startup of whether another process with this member's ID is already
+ * running at its address. A refused connection ends the check immediately.
  */
 const DUPLICATE_PROBE_TIMEOUT_MS = 500;
 /**
@@ -81,7 +80,10 @@ export class ClusterBootstrap {
   readonly #options: BootstrapOptions;
   /** The initial members discovered so far, by name, including this one. */
   readonly #discovered: Map<string, DiscoveredMember>;
-  /** Names of the members whose view of all initial members matches this member's. */
+  /**
+   * Names of the initial members that have reported the same member IDs and versions as this member
+   * has discovered.
+   */
   readonly #agreedMembers = new Set<string>();
   /** The last error for each member that has not responded, by name. */
   readonly #errorsByMember = new Map<string, string>();
@@ -156,8 +158,8 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Queries the initial members that have not agreed yet. The others are skipped until this
-   * member's view changes.
+   * Polls the initial members that have not yet confirmed this member's list of member IDs. Those
+   * that have are polled again only if the list changes.
    */
   async #queryInitialMembers(): Promise<void> {
     const pending = this.#otherInitialMembers().filter(
@@ -180,8 +182,8 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Probes every address behind a join name. One DNS name may resolve to all members, including
-   * this one.
+   * Probes every address that a `--join` host name resolves to, which may include this member's
+   * own. Returns true if all of them report that they belong to no cluster.
    */
   async #probeJoinAddress(name: string): Promise<boolean> {
     const recordError = (error: Error): void =>
@@ -518,8 +520,8 @@ class DiscoveredClusters {
   }
 
   /**
-   * The only cluster that has not been superseded. Undefined if there is none or if the choice is
-   * ambiguous.
+   * The cluster to join: the only one that peers reported, ignoring earlier epochs of a restored
+   * cluster. Undefined if they reported none or several.
    */
   get singleCluster(): ClusterInfo | undefined {
     const [first, ...others] = this.#currentClusters;

@@ -1,7 +1,7 @@
 /**
- * Join protocol, both sides. A joining member repeatedly sends requests to the known peer addresses
- * until one reports that its membership is settled. The member that receives a request forwards it
- * to the leader.
+ * Both sides of the protocol for joining a running cluster. The new member keeps sending join
+ * requests to the known peer addresses until it has become a voter or a permanent learner. The
+ * member that receives a request forwards it to the leader.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';

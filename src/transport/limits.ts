@@ -1,9 +1,9 @@
 /** Limits of the peer transport, each with the reason for its value. */
 
 /**
- * Maximum number of connections on the peer port, which any host can connect to. Each member needs
- * a few. This is a quarter of DESCRIPTORS_RESERVED, and gives a real member time to authenticate
- * amid a thousand unauthenticated connections per second.
+ * Maximum number of connections on the peer port, including unauthenticated ones. Each member needs
+ * only a few. The rest give a real member time to authenticate before it is evicted, even under a
+ * flood of a thousand connections per second. The value is a quarter of `DESCRIPTORS_RESERVED`.
  */
 export const PEER_CONNECTIONS_MAX = 128;
 /**
@@ -33,7 +33,10 @@ export const PEER_CHUNK_BYTES = 32 * 1024;
  * stays well below this.
  */
 export const PEER_BULK_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
-/** Maximum bytes of votes, heartbeats and responses queued for one peer: many seconds' worth. */
+/**
+ * Maximum bytes of Raft votes, heartbeats and responses queued for one peer. It is enough for many
+ * seconds of normal traffic.
+ */
 export const PEER_URGENT_QUEUE_BYTES_MAX = 1024 * 1024;
 /**
  * Flow control window of a peer link in each direction. At 2 Mbit/s, a ping behind a full window

@@ -44,13 +44,14 @@ interface InFlightFrame {
 interface DirectedChannel {
   cut: boolean;
   /**
-   * Incremented on every cut, to distinguish a lasting cut from one that was healed and cut again.
+   * Incremented each time the channel is partitioned (cut), so that a timer can tell whether the
+   * partition has lasted or was healed and reapplied.
    */
   cutCount: number;
   clogged: boolean;
   /**
-   * Frames in send order. The first is delivered once it has arrived and the channel is not
-   * clogged.
+   * Frames in send order. The first is delivered once its delay has elapsed and the channel is not
+   * stalled (clogged).
    */
   queue: InFlightFrame[];
 }
@@ -162,8 +163,8 @@ export class MemoryNetwork {
   }
 
   /**
-   * Simulates a connection reset: the target has restarted and does not know its predecessor's
-   * connections.
+   * Simulates the connection reset that a sender gets when the target member has restarted and no
+   * longer knows the connection.
    */
   #resetStaleConnection(from: MemberId, staleTarget: MemoryTransport): void {
     if (!this.#members.has(staleTarget.id)) return;
@@ -332,7 +333,6 @@ export class MemoryTransport implements Transport {
     return Promise.resolve();
   }
 
-  // The methods below are called by `MemoryNetwork`.
 
   /** Marks the process as dead. The handler receives no further calls. */
   markDead(): void {
@@ -341,8 +341,8 @@ export class MemoryTransport implements Transport {
   }
 
   /**
-   * Tries to connect unless already linked. After a failure, `announce` or `heal` triggers the next
-   * attempt.
+   * Tries to connect to a peer unless already linked. A failed attempt is retried when the peer
+   * starts or the partition heals.
    */
   dial(to: MemberId): void {
     if (!this.#shouldDial(to)) return;

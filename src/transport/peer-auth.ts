@@ -1,9 +1,9 @@
 /**
- * Mutual authentication on the peer port. Before a link or gRPC call starts, both sides send an
- * introduction and authenticate with a certificate, the cluster's join secret, or both. The checks
- * are the same in both directions. A rejected peer is sent the reason, and both sides log it. A
- * member that does not require the secret admits peers without one, but still proves its own to
- * peers that have one, so that a secret can be rolled out one member at a time.
+ * Mutual authentication on the peer port. Before a link or gRPC call starts, both sides state their
+ * identity (an "introduction") and prove it with a certificate, the cluster's join secret, or both.
+ * A rejected peer is sent the reason, and both sides log it. A member that does not require the
+ * secret admits peers without one, but still proves its own to peers that have one, so that a
+ * secret can be rolled out one member at a time.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -65,7 +65,10 @@ interface AuthenticatedConnection {
   readonly peer: AuthenticatedPeer | undefined;
 }
 
-/** The empty proof, sent when either side has no join secret. */
+/**
+ * The empty value sent in place of the join secret's HMAC proof when either side has no join
+ * secret.
+ */
 const NO_PROOF = new Uint8Array(0);
 
 export class PeerAuthenticator {
@@ -255,11 +258,10 @@ function expectFrame(kind: FrameKind, frame: Frame): Uint8Array {
 }
 
 /**
- * The first handshake message, in which a member states its identity. It is followed by a proof of
- * the join secret. The secret itself is never sent: each side sends an HMAC over its role and both
- * introductions, including their nonces, so a proof cannot be replayed on another connection,
- * between other members or in the other direction. An attacker at the address of a departed member
- * cannot relay it to a live one, because the introduction names the intended recipient.
+ * The first authentication message between peers, in which a member states its identity. Each side
+ * then proves that it knows the join secret by sending an HMAC over its role and both of these
+ * messages, never the secret itself. The nonces prevent replay, and the intended recipient's name
+ * prevents relaying a proof to another member.
  */
 export interface Introduction {
   /** The cluster name that the operator configured. */
@@ -310,7 +312,10 @@ function decodeIntroduction(bytes: Uint8Array): Introduction | undefined {
   });
 }
 
-/** The introductions of both sides, exactly as they were sent on the wire. */
+/**
+ * The identity messages (introductions) of both sides of a peer handshake, exactly as they were
+ * sent on the wire.
+ */
 interface Introductions {
   readonly dialing: Uint8Array;
   readonly dialed: Uint8Array;

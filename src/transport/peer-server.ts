@@ -257,11 +257,10 @@ function createRejectingServer(details: string) {
 }
 
 /**
- * Connection limiter for the peer port. Every connection uses a file descriptor, and the Raft log
- * cannot be written without free ones. Above the limit, it evicts the oldest unauthenticated
- * connection or, if there is none, the oldest that is not a member's link. It picks from the host
- * with the most such connections, so that a flood only evicts its own. Members' links are never
- * evicted.
+ * Connection limiter for the peer port, which keeps file descriptors free for the Raft log. Above
+ * the limit, it evicts the oldest unauthenticated connection or, if there is none, the oldest that
+ * is not a member's link. It evicts from the host with the most such connections, so that a
+ * flooding host loses only its own. Members' links are never evicted.
  */
 export class PeerConnectionLimiter {
   /** Open sockets by remote address, oldest first. */

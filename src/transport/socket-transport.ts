@@ -91,11 +91,14 @@ export type TransportBootstrapOptions = Omit<
 const CONNECTION_CLOSED_MESSAGE = "the caller's connection has closed";
 
 /**
- * Interval between searches for moved peers. It gives members that restart together time to
- * reconnect normally first.
+ * Interval between probes of the configured addresses for unreachable peers that may have moved.
+ * The wait gives members that restart together time to reconnect normally first.
  */
 const PEER_SEARCH_INTERVAL_MS = 2_000;
-/** Timeout of a search probe. It is generous, because all members may have just started at once. */
+/**
+ * Timeout for probing an address in search of a peer that has moved. It is generous, because all
+ * members may have just started at once.
+ */
 const PEER_SEARCH_TIMEOUT_MS = 2_000;
 
 /**
@@ -119,7 +122,11 @@ export class SocketTransport implements Transport {
   readonly #streams = new Set<InboundLink>();
   /** Accumulated traffic of closed links, per peer. */
   readonly #closedLinkTraffic = new Map<MemberId, Traffic>();
-  /** Random secret of this process, from which the per-peer token in its hello is derived. */
+  /**
+   * Random secret of this process. The handshake (hello) to each peer carries a token derived from
+   * it, which lets the peer confirm that an inbound and an outbound connection lead to the same
+   * process.
+   */
   readonly #processSecret = randomBytes(32);
   readonly #logThrottle = new RejectionLogThrottle();
   readonly #closing = new AbortController();
@@ -146,7 +153,7 @@ export class SocketTransport implements Transport {
     return this.#server.address;
   }
 
-  /** Called by `createSocketTransport`. */
+  /** Binds the peer port and starts accepting connections. Called by `createSocketTransport`. */
   async listen(): Promise<void> {
     const { listen } = this.#options;
     const handlers: PeerServerHandlers = {
@@ -363,10 +370,10 @@ export class SocketTransport implements Transport {
   }
 
   /**
-   * Handles the hello on an outbound link. Only dialed peers are trusted for this; otherwise any
-   * client that reaches the peer port and claims a member's name could stop this member. A
-   * different member may respond at the address, in a later cluster epoch or as the replacement of
-   * the old one. Its report that this member was removed is also accepted.
+   * Handles the handshake (hello) of a peer that this member dialed. The peer may report that this
+   * member was removed or that the cluster has started a new epoch, which stops this member. Such
+   * reports are trusted only on outbound connections, because anyone can connect inbound under a
+   * member's name. They are accepted even if a different member now answers at that address.
    */
   #onPeerHello({ id, peerAddress }: ConfiguredMember, hello: PeerHello): void {
     const localHello = this.#hello(id);

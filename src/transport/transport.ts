@@ -35,8 +35,8 @@ export interface Transport {
    */
   setPeers(peers: readonly ConfiguredMember[]): void;
   /**
-   * Closes the member's inbound link. When it redials, the hello tells it what this member has
-   * recorded about it, such as its removal.
+   * Closes a member's inbound connection. When that member reconnects, the handshake tells it what
+   * is recorded about it here, such as that it was removed from the cluster.
    */
   disconnectMember(member: MemberId): void;
   /**
@@ -88,11 +88,14 @@ export interface TransportHandler {
    */
   hasNoData?(): boolean;
   /**
-   * Returns what this member has recorded about a dialing peer, so that the peer can detect that it
-   * restarted from an old copy of its disk.
+   * Returns the term, log index and removal status that this member has recorded for a connecting
+   * peer, so that the peer can detect that it restarted from an old copy of its disk.
    */
   getPeerRecord(peer: MemberId): RememberedProgress | undefined;
-  /** Called with what a dialed peer has recorded about this member. */
+  /**
+   * Called with the term, log index and removal status that a peer has recorded for this member, as
+   * reported in its handshake.
+   */
   onPeerRecord(record: RememberedProgress): void;
   /** Called when a member responds at an address where it was not expected. Optional. */
   onMemberFound?(member: MemberId, address: string): void;
@@ -201,8 +204,9 @@ function haveDifferentClusterNames({ cluster }: PeerHello, other: PeerHello): bo
 }
 
 /**
- * Returns whether the cluster epoch in `hello` was superseded by the one in `other`. The cluster
- * names must match, because a restored copy may be tested under another name.
+ * Returns whether the member that sent `hello` is in an earlier epoch of the same cluster than the
+ * sender of `otherHello`, as after a restore. The cluster names must match, because a restored copy
+ * may be tested under another name.
  */
 export function isOutdated(hello: PeerHello, other: PeerHello): boolean {
   if (hello.clusterEpoch === undefined || other.clusterEpoch === undefined) return false;

@@ -38,8 +38,8 @@ export function setZone(newZone: Zone): void {
 export const localZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /**
- * The formatters are cached, because creating one takes longer than formatting every time on a
- * page.
+ * Cached date formatters for local time and UTC. Creating a formatter takes longer than formatting
+ * all the timestamps on a page.
  */
 const formats = { local: createFormat(), utc: createFormat('UTC') };
 

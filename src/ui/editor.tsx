@@ -22,7 +22,7 @@ interface Draft {
   /** The draft text, as the textarea holds it. */
   readonly text: string;
   readonly lineEndings: LineEndings;
-  /** The version that the draft is based on, or undefined if the node did not exist. */
+  /** The node's value and version when editing began, or undefined if the node did not exist. */
   readonly base:
     | { readonly text: string; readonly revision: number; readonly version: number }
     | undefined;

@@ -30,7 +30,10 @@ export const getEventIcon = (kind: string): IconName => ICON_BY_KIND[kind] ?? 'n
 
 interface EventListProps {
   readonly list: readonly EventRow[];
-  /** Identifies what is being listed, such as the current filter. */
+  /**
+   * Identifies what is being listed, such as the current filter. When it changes, all rows are
+   * replaced immediately.
+   */
   readonly subject: string;
 }
 

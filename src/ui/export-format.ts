@@ -27,8 +27,8 @@ export const decodeBase64 = (base64: string): ArrayBuffer =>
 export const isEphemeral = ({ stat }: ListedNode): boolean => stat.kind === 'NODE_KIND_EPHEMERAL';
 
 /**
- * Returns whether the user cannot fully read a node. Listings include such nodes without their data
- * or descendants. `next` is the following node in the listing.
+ * Returns whether the user lacks permission to read a node's data or children. Listings include
+ * such nodes without their data or descendants. `nextNode` is the following node in the listing.
  */
 export function isHidden({ path, data, stat }: ListedNode, next: ListedNode | undefined): boolean {
   if (data === '' && stat.dataLength > 0) return true;

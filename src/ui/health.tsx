@@ -1,6 +1,6 @@
 /**
- * Displays health as an icon and a short text. An aggregate is never shown as healthier than its
- * parts.
+ * Displays the health of services and instances as an icon and a short text. A service is never
+ * shown as healthier than its instances.
  */
 
 import { describeStates } from '../format/expected-instances.js';
@@ -33,7 +33,7 @@ export function formatHealth(row: ServiceRow): string {
   return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
 }
 
-/** The share of failed requests from which the error rate is highlighted. */
+/** The error rate (fraction of failed requests) at or above which the UI highlights it. */
 export const ERROR_RATE_THRESHOLD = 0.01;
 
 const STATES: readonly (readonly [keyof InstanceStateCounts, string, IconName])[] = [
@@ -45,7 +45,10 @@ const STATES: readonly (readonly [keyof InstanceStateCounts, string, IconName])[
   ['missing', 'missing', 'gone'],
 ];
 
-/** Returns the UP count and all non-zero counts. A row of zeros would hide the one that matters. */
+/**
+ * Returns the per-state instance counts to display: the UP count, and any other count that is not
+ * zero.
+ */
 export function getVisibleCounts(
   counts: InstanceStateCounts,
 ): readonly (readonly [keyof InstanceStateCounts, number, string, IconName])[] {

@@ -169,8 +169,8 @@ function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) 
 }
 
 /**
- * The time span of one timeline bucket, wide enough for a marker and its count. Narrow screens need
- * a longer one.
+ * The time span that one icon on the event timeline covers, chosen so that the icon and its event
+ * count fit. Narrow screens use a longer span.
  */
 const BUCKET_MS = 45_000;
 const BUCKET_MS_NARROW = 150_000;
@@ -186,8 +186,8 @@ const ICONS_BY_SEVERITY: readonly IconName[] = [
 ];
 
 /**
- * Groups nearby events into one marker with the icon of the most severe, because overlapping icons
- * are unreadable.
+ * Groups events that are close in time into one timeline marker, because overlapping icons are
+ * unreadable. The marker shows the icon of the most severe event.
  */
 function toTimelineMarkers(events: readonly EventRow[], start: number) {
   const bucketMs = isNarrow.matches ? BUCKET_MS_NARROW : BUCKET_MS;

@@ -1,6 +1,6 @@
 /**
- * The Services page, which lists unhealthy services first. The member filters, sorts and counts, so
- * the page never fetches the full list.
+ * The Services page, which lists unhealthy services first. The server does the filtering, sorting
+ * and counting, so the page never fetches the full list.
  */
 
 import { useRef } from 'preact/hooks';

@@ -1,12 +1,12 @@
 /**
- * Stores the keys that must accompany the web UI's cookies for a request to be authenticated (see
- * `model/ui-headers.ts`).
+ * Stores the secret keys that the web UI sends in request headers. A request is authenticated only
+ * if it has both the cookie and the matching key (see `model/ui-headers.ts`).
  */
 import { UI_RELAY_ENTRY, UI_RELAY_HEADER, UI_SESSION_HEADER } from '../model/ui-headers.js';
 
 /**
- * The storage key includes the path, because a proxy can serve several members on one origin under
- * different paths.
+ * The local storage entry that holds the session key. Its name includes the URL path, because a
+ * proxy can serve several members on one origin under different paths.
  */
 const SESSION_ENTRY = `rollcall.session-key:${location.pathname}`;
 
@@ -14,8 +14,8 @@ const SESSION_ENTRY = `rollcall.session-key:${location.pathname}`;
 let unstoredKey = '';
 
 /**
- * Returns the headers that carry the keys. Storage is read for each request, because another tab
- * may have signed in or out.
+ * Returns the authentication headers that carry the session key and the relay key. Local storage is
+ * read for each request, because another tab may have signed in or out.
  */
 export function keyHeaders(): Record<string, string> {
   const sessionKey = unstoredKey || readEntry(SESSION_ENTRY);

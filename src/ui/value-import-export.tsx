@@ -32,8 +32,8 @@ import { decodeUtf8 } from './value-text.js';
 import { frame } from './view-feed.js';
 
 /**
- * The catalog is not exported, because instances register themselves with whichever cluster they
- * use.
+ * The root of the service catalog. It is left out of exports, because instances register themselves
+ * with whichever cluster they use.
  */
 const CATALOG_ROOT = '/services';
 

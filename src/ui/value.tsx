@@ -81,7 +81,8 @@ function EmptyParentActions({ view, value }: { readonly view: TreeView; readonly
 }
 
 /**
- * A node's complete value. The view includes only short text values; others are fetched separately.
+ * A node's complete value. The page data includes only short text values; binary or long values are
+ * fetched separately.
  */
 interface FullValue {
   readonly text: string | undefined;

@@ -1,7 +1,7 @@
 /**
- * The web UI's data feed. It receives the current route's view from the member whenever it changes,
- * and tracks its own liveness: a stream without data for six seconds is not live, whatever the
- * socket reports, and a resumed tab is stale until it receives data.
+ * The web UI's live data feed. It receives the current page's data (a "view") from the member
+ * whenever that data changes. The feed counts as not live after six seconds without data, even if
+ * the socket is open, and in a resumed tab until new data arrives.
  */
 import { computed, effect, signal } from '@preact/signals';
 import type { ViewMetadata, Views } from '../model/ui-views.js';
@@ -13,15 +13,18 @@ import { currentRoute, type Query, withQuery } from './router.js';
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];
 
-/** A member sends a heartbeat every second. */
+/**
+ * The feed counts as disconnected after this long without data. Members send a heartbeat every
+ * second.
+ */
 const LIVENESS_TIMEOUT_MS = 6_000;
 const HIDDEN_SUSPEND_MS = 30_000;
 const RETRY_DELAYS_MS = [100, 1_000, 2_000, 4_000, 5_000];
 /** A connection that lasted this long counts as successful and resets the retry backoff. */
 const BACKOFF_RESET_MS = 3_000;
 /**
- * The polling interval of tabs without focus. They poll because browsers allow only six connections
- * per host, and each stream occupies one.
+ * The polling interval for browser tabs without focus. Those tabs poll instead of streaming,
+ * because browsers allow only six connections per host and each stream occupies one.
  */
 const POLL_INTERVAL_MS = 2_000;
 const CACHED_VIEWS_MAX = 30;
@@ -60,7 +63,10 @@ const toViewKey = ({ name, query }: ViewRequest): string => withQuery(name, quer
 const key = computed(() =>
   requestedView.value === undefined ? '' : toViewKey(requestedView.value),
 );
-/** The last view for each view name and subject, which is displayed until a newer one arrives. */
+/**
+ * The most recent page data for each view name and subject (such as a service name). It stays on
+ * screen until newer data arrives.
+ */
 const lastViewBySlot = new Map<string, AnyView>();
 
 export interface ViewResult<N extends ViewName> {
@@ -71,15 +77,18 @@ export interface ViewResult<N extends ViewName> {
   readonly isPrevious: boolean;
 }
 
-/** The props of a list component: a loaded result of `useView`. */
+/**
+ * The props of a list component: the loaded page data from `useView`, and whether it belongs to the
+ * previous query.
+ */
 export interface Listing<View> {
   readonly view: View;
   readonly isPrevious: boolean;
 }
 
 /**
- * Subscribes to a view and returns its latest data. A previous view is returned in the meantime
- * only if it has the same `subject`.
+ * Subscribes to the data of a page and returns the latest. While a new query is loading, it returns
+ * the previous query's data if both have the same `subject` (such as a service name).
  */
 export function useView<N extends ViewName>(
   name: N,
@@ -162,8 +171,8 @@ function pause(ms: number, signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Whether this tab was focused last. Of all the tabs open in a browser, only that one keeps a
- * stream.
+ * Whether this tab holds the event stream. Only the most recently focused tab streams; the other
+ * tabs poll.
  */
 const ownsStream = signal(true);
 const isSuspended = signal(document.hidden);
@@ -226,7 +235,7 @@ function watchVisibility(): void {
     isSuspended.value = false;
     claimStream();
   });
-  // A frozen tab cannot notice that it has gone stale, so mark it before it freezes.
+  // A tab that the browser has frozen runs no timers, so mark its data as stale before it freezes.
   document.addEventListener('freeze', suspend);
   document.addEventListener('resume', () => {
     isSuspended.value = document.hidden;

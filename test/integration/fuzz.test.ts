@@ -10,7 +10,9 @@ import { TARGETS } from '../fuzz/targets/index.js';
 import { createRandom } from '../support/storage/wal-support.js';
 
 const INPUTS = 1_500;
-/** Targets that start a whole member for each input. */
+/**
+ * Number of inputs for fuzz targets that are slow because they start a whole member for each input.
+ */
 const SLOW_INPUTS = 100;
 const SLOW_TARGETS = new Set(['start', 'apply']);
 

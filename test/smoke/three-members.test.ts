@@ -8,7 +8,8 @@ test('a subscriber sees every join and leave, and no other change, when the lead
   const cluster = await TestCluster.start();
   const [server, caller] = [connect(cluster.endpoints), connect(cluster.endpoints)];
   onTestFinished(async () => void (await Promise.all([server.close(), caller.close()])));
-  // Sessions must outlast any stall of the machine, so that only deregistration removes an instance.
+  // Use a long session timeout, so that a slow test machine cannot expire an instance. Only
+  // explicit deregistration may remove one.
   const session = { sessionTimeoutMs: 4 * WAIT_TIMEOUT_MS, graceMs: 4 * WAIT_TIMEOUT_MS };
   const register = (id: string, port: number) =>
     server.register('web', { address: '127.0.0.1', port }, { id, ...session });

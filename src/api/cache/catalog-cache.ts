@@ -33,7 +33,8 @@ interface CatalogCacheContext extends CallContext {
 /** Interval at which idle materialized views are evicted. */
 const SWEEP_MS = 5_000;
 /**
- * The service name under which members report polling clients of the whole catalog to each other.
+ * Pseudo service name that stands for all services. It is used to record clients that poll the
+ * whole catalog rather than one service.
  */
 const ALL_SERVICES = '';
 
@@ -89,8 +90,9 @@ export class CatalogCache implements CatalogReader<Principal> {
   }
 
   /**
-   * Resolves a service name for case-insensitive protocols: returns the registered spelling, or
-   * else one that the reader may read. Services that it may not read never affect the result.
+   * Resolves a service name for a case-insensitive protocol. Returns the spelling under which the
+   * service is registered or, failing that, a spelling that the client is allowed to read. Services
+   * that the client may not read never affect the result.
    */
   async resolveServiceName(name: string, reader: Principal): Promise<string> {
     const validationError = validateServiceName(name);
@@ -222,7 +224,8 @@ export class CatalogCache implements CatalogReader<Principal> {
       if (visible.length > 0)
         services.set(name, visible.length < instances.length ? visible : instances);
     }
-    // Encoded responses are cached by identity, so readers that see everything share one object.
+    // Return the original map to clients that may read everything. Encoded responses are cached by
+    // object reference, so these clients then share one encoding.
     const seesEverything = [...allServices].every(
       ([name, instances]) => services.get(name) === instances,
     );

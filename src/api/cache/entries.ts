@@ -22,7 +22,7 @@ import type { Split } from '../../model/split.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
 import type { DecodedSnapshot, MaterializedView } from './materializer.js';
 
-/** The changes after revision `after`, up to and including `until`. */
+/** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */
 interface ChangeRange {
   readonly after: number;
   readonly until: number;
@@ -38,8 +38,8 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
   /** All changes after this revision are retained. */
   #retainedFrom = 0;
   /**
-   * Revision of the last change before the retained ones. A reader at that revision has missed
-   * nothing that was dropped.
+   * Revision of the last instance change that is no longer in the retained change list. A client
+   * that has seen this revision can still be updated incrementally.
    */
   #lastChangeBeforeRetained = 0;
   /** The state that all readers share until the next change. */
@@ -191,8 +191,8 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
     this.#cachedState = undefined;
     this.#revision = revision;
-    // Derive the value from the data so that it is equal on all members. Otherwise a blocking query
-    // that alternates between members would never block.
+    // Derive the last-change revision from the data, so that it is equal on all members. Otherwise
+    // a blocking query that alternates between members would never block.
     this.#changeRevision = instances.reduce(
       (latest, instance) => Math.max(latest, instance.revision),
       Math.max(childrenRevision, 1),

@@ -13,8 +13,9 @@ interface CacheEntry {
   readonly key: string;
   readonly materializer: Materializer;
   refCount: number;
-  /** The size of the view when its `changed` revision was `measuredAt`. */
+  /** Size of the cached view (its instance count plus one) when it was last measured. */
   size: number;
+  /** The view's last-change revision at the time its size was measured. */
   measuredAt: number;
 }
 

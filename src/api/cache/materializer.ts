@@ -161,8 +161,9 @@ export class Materializer<State = unknown> implements CallSink {
   }
 
   /**
-   * Waits for the next notification, a timeout or an abort. A leader confirmation also notifies,
-   * even though nothing changed.
+   * Waits until the listeners are next notified, the timeout elapses or the signal aborts. A
+   * notification does not imply a change: one is also sent when the leader confirms this member's
+   * state.
    */
   #waitForUpdate(waitMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
@@ -194,7 +195,8 @@ export class Materializer<State = unknown> implements CallSink {
   fail(error: RollcallError): void {
     this.#failure ??= error;
     this.#notifyListeners();
-    // Deferred, because a delivery sink must not re-enter the service.
+    // Close the watch connection later, because the member's API must not be called from inside one
+    // of its own callbacks.
     this.#context.deps.defer(() => this.#attachment.close('local'));
   }
 
@@ -266,8 +268,8 @@ export class Materializer<State = unknown> implements CallSink {
   }
 
   /**
-   * Runs a deferred step and catches its errors, because no fault isolation wraps a new event-loop
-   * iteration.
+   * Runs a deferred step and fails the view if it throws. The step runs in a later event-loop
+   * iteration, where the caller's error handling no longer applies.
    */
   #runGuarded(step: () => void): void {
     if (this.isClosed) return;

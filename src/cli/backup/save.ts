@@ -21,8 +21,8 @@ import { note, printable, printLine, writeBytes } from '../output.js';
 
 const PROGRESS_INTERVAL_MS = 200;
 /**
- * Paths that mean standard output. It may be redirected to a shared file, so it must not be
- * replaced, and status messages must not be written to it.
+ * Paths that mean standard output. A backup to one of them is streamed rather than written by
+ * atomic rename, and status messages go to standard error instead.
  */
 const STDOUT_PATHS: readonly string[] = [STDIO_PATH, '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'];
 
@@ -127,8 +127,8 @@ const CONNECT_MS_MAX = 5_000;
  * connected.
  */
 const CHANNEL_OPTIONS = {
-  // A window of several blocks. With a smaller one, each block would wait for several flow-control
-  // updates.
+  // Size the HTTP/2 flow-control window to hold several backup blocks. With a smaller window, each
+  // block would wait for several window updates.
   'grpc-node.flow_control_window': 2 * 1024 * 1024,
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,

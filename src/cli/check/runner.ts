@@ -1,7 +1,7 @@
 /**
- * Runs a health check and keeps the instance's state in the catalog in line with it. Never rejects.
- * Invariant: the state that was, or may have been, last sent to the catalog is tracked separately
- * from the check's result.
+ * Runs a periodic health check and updates the instance's state (STARTING, UP or DOWN) in the
+ * catalog to match. Never rejects. The state last sent to the cluster is tracked separately from
+ * the probe result, so that a failed update is retried.
  */
 import type { InstanceState, Registration } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
@@ -69,8 +69,8 @@ class StateReporter {
   #reportedState: CheckedState | undefined = 'STARTING';
   #couldProbe = true;
   /**
-   * The latest probe result. The reason can change while the state does not, for example from
-   * "connection refused" to a persistent 404.
+   * The failure reason of the latest probe, or undefined if it passed. The reason can change while
+   * the instance's state does not, for example from "connection refused" to a persistent 404.
    */
   #latestFailure: ProbeFailure;
   #repeatCount = 0;
@@ -94,8 +94,8 @@ class StateReporter {
   }
 
   /**
-   * Logs, once, that the probe could not run. A local resource shortage says nothing about the
-   * server's health.
+   * Logs, once, that the probe could not run because this process lacks a resource such as file
+   * descriptors. The instance's state is left unchanged.
    */
   reportProbeError({ message }: Error): void {
     if (this.#couldProbe) this.#options.log(`cannot be checked: ${message}`);
@@ -174,7 +174,7 @@ export class HealthStateTracker {
     return this.#state;
   }
 
-  /** The number of consecutive identical results, up to the latest. */
+  /** The number of consecutive probes, including the latest, that all passed or all failed. */
   get streak(): number {
     return this.#streak;
   }

@@ -55,9 +55,9 @@ export function addCall(program: Command): void {
 const VIEW_TIMEOUT_MS = 5_000;
 
 /**
- * Opens a view of the service and waits for its instance list, which may be empty. Fails quickly if
- * the cluster is unreachable. A service without endpoints is first confirmed by a quorum read, and
- * similar service names are suggested before any resulting error.
+ * Subscribes to the service and waits for its instance list, which may be empty. Fails quickly if
+ * the cluster is unreachable. If no instance is routable, confirms that with a quorum read; if the
+ * service is unknown, suggests similar names.
  */
 async function openServiceView(client: Client, service: string): Promise<Discovery> {
   await client.ready();
@@ -131,8 +131,8 @@ function buildRequestUrl(instance: Instance, path: string): string {
 }
 
 /**
- * Picks a healthy instance, never a suspect. The SDK falls back to suspects, but a script that gets
- * a single URL cannot retry on another instance.
+ * Picks a healthy instance, never a suspect (a timed-out instance that may still be alive). Unlike
+ * the SDK, a script that gets a single URL cannot retry on another instance.
  */
 function pickHealthy(view: Discovery): Instance {
   const instance = view.pick();

@@ -93,9 +93,9 @@ type Shell = (typeof SHELLS)[number];
 const FILES_MARKER = ':files';
 
 /**
- * Bash splits words at colons and similar characters, and replaces only the last part. The script
- * therefore reads the words from the raw command line, and strips everything before that last part
- * from each candidate.
+ * The bash completion script. Bash splits words at colons and replaces only the last part, so the
+ * script reads whole words from the raw command line and strips the earlier parts from each
+ * candidate.
  */
 const BASH = `# rollcall: completion for bash. Use: source <(rollcall completion bash)
 _rollcall() {
@@ -187,9 +187,15 @@ export interface Completion {
   readonly prefix: string;
   readonly candidates: readonly Candidate[];
   readonly live?: LiveNameKind;
-  /** The service whose instance IDs are completed, if `live` is `ids`. */
+  /**
+   * The service whose instance IDs are offered as completions. Set only when an instance ID is
+   * being completed.
+   */
   readonly service?: string | undefined;
-  /** The node whose revisions are completed, if `live` is `revisions`. */
+  /**
+   * The path of the node whose revisions are offered as completions. Set only when a revision is
+   * being completed.
+   */
   readonly path?: string | undefined;
   /** Set if the shell should apply its default completion, for file names or another command. */
   readonly useShellDefault?: true;
@@ -413,8 +419,8 @@ async function listInstanceIds(client: Client, service: string): Promise<Candida
 }
 
 /**
- * Returns the IDs of departed instances with the reason for their latest departure. Users often ask
- * why an instance left and whether it is blocked.
+ * Returns the IDs of recently deregistered instances as completion candidates, each described by
+ * the reason why it left.
  */
 async function listDepartedIds(client: Client, service: string): Promise<Candidate[]> {
   const departures = await client.admin.departures(service);

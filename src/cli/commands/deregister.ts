@@ -1,7 +1,8 @@
 /**
- * `rollcall deregister`, `drain` and `undrain`. `deregister SERVICE/ID` removes an instance from
- * the catalog, and with `--for` also blocks its ID. `--suspects SERVICE` removes all suspects of a
- * service. The server processes are not affected.
+ * The `rollcall deregister`, `drain` and `undrain` commands. `deregister SERVICE/ID` removes an
+ * instance from the catalog, and with `--for` also blocks its ID. `--suspects SERVICE` removes all
+ * of a service's suspects (timed-out instances that may still be alive). The server processes are
+ * not affected.
  */
 
 import { InvalidArgumentError } from 'commander';
@@ -99,8 +100,9 @@ async function deregisterSuspects(
     client.instances(service),
     client.admin.suspects(service),
   ]);
-  // Merge both sources: suspects restored from a backup are only in the catalog, and unlisted
-  // suspects are only in the suspect table.
+  // Collect suspects (timed-out instances) from both the catalog and the suspect table: those
+  // restored from a backup are only in the catalog, and those that get no traffic are only in the
+  // table.
   const allSuspects = [
     ...instances.filter(({ suspect }) => suspect),
     ...suspectRecords.map((record) => record.instance),
@@ -242,10 +244,7 @@ async function getActiveOverride(client: Client, name: InstanceName): Promise<Ov
   throw new Failure(message, hint);
 }
 
-/**
- * Describes the override that was removed. It does not state the resulting state, which depends on
- * the instance.
- */
+/** Returns the message for an undone drain or block, with who had set it and why. */
 function describeOverrideRemoval({ action, actor, reason }: OverrideView): string {
   const attribution = `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
   return action === 'drain'

@@ -164,9 +164,7 @@ function mergeSlowestFirst(members: readonly MemberSlowRequests[]): SlowRequestR
   return rows.sort((a, b) => b.ms - a.ms);
 }
 
-/**
- * Merges both lists without duplicates, because a node can have both much data and many children.
- */
+/** Merges the largest nodes by data size and by child count into one list without duplicates. */
 function mergeLargeNodes(
   byBytes: readonly LargeNode[],
   byChildren: readonly LargeNode[],

@@ -211,7 +211,10 @@ async function hasQuorum(client: Client): Promise<boolean> {
   }
 }
 
-/** A relative name is below /locks. It may have several segments, as in `web/report`. */
+/**
+ * Converts a lock name to the path of its node. A relative name, such as `web/report`, is placed
+ * under /locks.
+ */
 function parseLock(text: string): string {
   if (text.startsWith(ROOT)) return parsePath(text);
   return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS_ROOT);
@@ -219,7 +222,7 @@ function parseLock(text: string): string {
 
 /** Delay before telling the user that the command is waiting for the lock. */
 const WAIT_NOTICE_DELAY_MS = 500;
-/** Long enough for a leader election to complete. */
+/** Delay between two quorum checks, long enough for a leader election to complete. */
 const ELECTION_MS = 1_000;
 /** Timeout for looking up the lock holder after the acquire timeout has expired. */
 const HOLDER_LOOKUP_MS_MAX = 2_000;
@@ -265,9 +268,9 @@ export async function acquire(
     if (interrupt.signal.aborted) throw new Exit(EXIT.interrupted, '', '', interrupt.signal.reason);
     if (noQuorum.signal.aborted) throw noQuorum.signal.reason;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
-    // Report a conflict only if the lock is known to be held. Without a quorum that is unknown, and
-    // a false conflict could make every machine skip the job. Time spent on an unanswered first
-    // lookup counts against this lookup's timeout.
+    // Report a lock conflict only if the lock is known to be held, because a false conflict could
+    // make every machine skip its cron job. So look up the holder, within the time that an earlier
+    // unanswered lookup has left.
     const timeoutMs = HOLDER_LOOKUP_MS_MAX - Math.max(0, performance.now() - lookupStartedAtMs);
     if (timeoutMs <= 0) throw error;
     const holder = await getLockHolder(client, path, { timeoutMs }).catch(() =>
@@ -307,8 +310,8 @@ async function abortIfNoQuorum(
 }
 
 /**
- * Prints to stderr what the command is waiting for, unless `finished` aborts first. Returns whether
- * the lock is held, or undefined if the cluster did not respond.
+ * Prints to stderr what the command is waiting for, unless `doneSignal` aborts first. Returns
+ * whether the lock is held, or undefined if the cluster did not respond.
  */
 async function reportLockHolder(
   client: Client,
@@ -327,8 +330,8 @@ async function reportLockHolder(
 }
 
 /**
- * Returns the lock holder's self-description, or undefined if the lock is free. Rejects if the
- * cluster cannot confirm either.
+ * Returns the description that the lock's holder stored in its node, or undefined if the lock is
+ * free. Rejects if the cluster does not respond.
  */
 export async function getLockHolder(
   client: Client,
@@ -340,8 +343,8 @@ export async function getLockHolder(
 }
 
 /**
- * Fraction of the session timeout without confirmation after which COMMAND is terminated. That is
- * enough time for several leader elections.
+ * The command run under the lock is terminated when this fraction of the session timeout passes
+ * without a confirmed heartbeat. That leaves enough time for several leader elections.
  */
 const SESSION_AT_RISK_FRACTION = 2 / 3;
 const SESSION_POLL_MS = 100;
@@ -363,8 +366,9 @@ function monitorLock(client: Client, lockSignal: AbortSignal) {
   let killTimer: NodeJS.Timeout | undefined;
   const pollTimer = setInterval(() => {
     const { sessions } = client.describe();
-    // If this process was paused, there is no time to clean up: `lockSignal` aborts at the same
-    // moment.
+    // Ask the command to terminate while its session is still valid. If this process was paused
+    // past the timeout, the lock is lost at the same moment, and the command gets no time to clean
+    // up.
     if (sessions.some(({ ageMs, timeoutMs }) => ageMs > timeoutMs * SESSION_AT_RISK_FRACTION))
       terminate.abort();
   }, SESSION_POLL_MS);
@@ -417,8 +421,8 @@ export async function findDeniedIdentity(
  */
 export function toLockFailure(error: unknown, path: string, identity?: string): unknown {
   if (error instanceof LockHeldError) return error;
-  // The endpoints can be left empty: only failures with a dedicated exit code mention them, and
-  // those are returned unchanged.
+  // Pass no endpoints: the only failures that mention them have their own exit code, and are
+  // returned unchanged below.
   const { message, hint, exitCode } = describeFailure(error, '');
   // The message of this error already includes its hint.
   if (isRollcallError(error) && error.reason === 'LIMIT_MISMATCH')

@@ -300,8 +300,8 @@ async function runRollout(
   service: string,
   { waitForLock, verify }: { readonly waitForLock: boolean; readonly verify: Verify | undefined },
 ): Promise<void> {
-  // Ignore lookup errors: the new version already has traffic, so some process must drive the
-  // rollout.
+  // Ignore a failed lookup of the lock holder: the new version already receives traffic, so this
+  // process must go on to supervise the rollout.
   const driver = await getLockHolder(client, rolloutLockPath(service)).catch(() => undefined);
   if (driver !== undefined) {
     if (!waitForLock) return note(`the rollout continues, driven by ${driver}`);
@@ -342,8 +342,8 @@ function reportOutcome(service: string, rollout: Rollout | undefined): void {
 }
 
 /**
- * Describes a rollout that no process drives, and how to continue it. In that state a failing
- * version is not rolled back automatically.
+ * Returns a warning that no process is supervising the rollout, with the command that resumes it.
+ * Until then, a failing version is not rolled back automatically.
  */
 export function describeUndriven(
   service: string,

@@ -339,7 +339,10 @@ export function describeInstances(instances: readonly api.Instance[]): string {
   return states.length === 0 ? 'none' : `${instances.length}: ${states.join(', ')}`;
 }
 
-/** Summarizes departures: the count per reason, and the most recent one. */
+/**
+ * Summarizes the recent deregistrations of a service's instances: the count per reason, and the
+ * most recent one.
+ */
 export function describeDepartures(departures: readonly api.DepartureView[], now: number): string {
   const last = departures.at(-1);
   if (last === undefined) return 'none recorded';
@@ -353,7 +356,10 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
 interface SettingsFlags {
   readonly policy?: string;
   readonly minimumHealthy?: number;
-  /** In milliseconds. 0 disables suspects. */
+  /**
+   * How long a timed-out instance is kept as a suspect (possibly alive), in milliseconds. 0 removes
+   * it at once.
+   */
   readonly suspectTimeout?: number;
   /** Expected number of UP instances. 0 removes the setting. */
   readonly expect?: number;

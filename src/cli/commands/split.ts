@@ -1,6 +1,6 @@
 /**
- * `rollcall split SERVICE version=8 --weight 5`: traffic splitting between two versions of a
- * service, by a sticky percentage of users.
+ * `rollcall split SERVICE version=8 --weight 5`: splits traffic between two versions of a service
+ * by percentage of users. Each user stays on the same version.
  */
 
 import { InvalidArgumentError } from 'commander';
@@ -76,7 +76,8 @@ async function runSplit(
       ? applySplitUpdate(serviceState, settings, next)
       : await changeSplit(client, serviceState, { next, reason: flags.reason });
   const split = parseSplit(settings);
-  // Which suspects are served depends on the split.
+  // Recompute the instance list after a change, because the split determines which suspects
+  // (timed-out instances) receive traffic.
   const { minimumHealthy } = settings;
   const instances = next
     ? getInstancesUnderPolicy(serviceState, { split, minimumHealthy })
@@ -88,8 +89,8 @@ async function runSplit(
 }
 
 /**
- * Wraps a split change so that it fails without `--yes` if it moves traffic to a version that has
- * only suspects. A dry run only warns.
+ * Wraps a change of the traffic split so that it fails without `--yes` if it moves traffic to a
+ * version whose instances have all timed out. A dry run only warns.
  */
 function withConfirmation(next: SplitUpdate, { yes, dryRun }: SplitFlags): SplitUpdate {
   return (serviceState, before) => {

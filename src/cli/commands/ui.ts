@@ -118,10 +118,10 @@ export interface UiServer {
 }
 
 /**
- * Starts the proxy's HTTP server on a free port of 127.0.0.1. Every local user and web page can
- * reach that port, so the server admits only the browser that opens a single-use URL, and only
- * same-origin requests. Browsers also send the cookie to all other ports of 127.0.0.1, so
- * everything except the UI's static files also requires a key from origin-scoped storage.
+ * Starts the web UI proxy on a free port of 127.0.0.1. Any local user or web page can reach that
+ * port, so only the browser that opens a single-use login URL is admitted, and only for same-origin
+ * requests. API requests also need a key from local storage, because browsers send the cookie to
+ * every port of 127.0.0.1.
  */
 export async function startUiServer(relay: Pick<Relay, 'forward'>): Promise<UiServer> {
   const [loginToken, cookieSecret, relayKey] = [1, 2, 3].map(() =>

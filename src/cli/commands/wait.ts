@@ -70,7 +70,10 @@ function parseGoal({ min, for: condition, id }: WaitFlags): WaitGoal {
   return condition === 'gone' ? { type: 'gone', id } : { type: 'up', id, min: min ?? 1 };
 }
 
-/** Resolves to true once the goal is reached, or to false on timeout. Rejects if the view fails. */
+/**
+ * Resolves to true once the service's instances meet the wait condition, or to false on timeout.
+ * Rejects if watching the service fails.
+ */
 async function waitForGoal(
   discovery: Discovery,
   goal: WaitGoal,
@@ -100,8 +103,8 @@ function createProgressPrinter(service: string, goal: WaitGoal): (set: InstanceS
 const isConfirmed = ({ state }: Discovery): boolean => state !== 'PENDING' && state !== 'STALE';
 
 /**
- * Creates the timeout error. If the view is unconfirmed, returns a TIMEOUT `RollcallError`, so that
- * the CLI goes on to diagnose the cluster, which is the more important cause.
+ * Creates the timeout error of `rollcall wait`. If the cluster has not confirmed the instance list,
+ * the error is a TIMEOUT `RollcallError`, which makes the CLI diagnose the cluster itself.
  */
 function createTimeoutError(discovery: Discovery, goal: WaitGoal, timeoutMs: number): Error {
   const { service } = discovery;
@@ -121,8 +124,8 @@ export type WaitGoal =
 type ViewSnapshot = Pick<InstanceSet, 'instances' | 'state'>;
 
 /**
- * Returns whether the goal is reached. "Gone" is never concluded from a stale view, or from an
- * empty view that the cluster has not confirmed.
+ * Returns whether the wait condition is met. Instances count as gone only if the instance list is
+ * up to date and confirmed by the cluster.
  */
 export function isReached(goal: WaitGoal, view: ViewSnapshot): boolean {
   if (goal.type === 'up') return countUp(goal.id, view) >= goal.min;

@@ -1,6 +1,6 @@
 /**
  * `rollcall why SERVICE[/ID]`: explains why an instance is or is not registered, based on the
- * cluster's record of departures.
+ * cluster's record of recent deregistrations.
  */
 import type {
   AuditView,
@@ -161,7 +161,8 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...(current?.restored === undefined ? [] : [describeRestored(current.restored, now)]),
-    // For a departed instance, the suspect details are printed after its departure instead.
+    // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has
+    // left: then that follows the description of how it left.
     ...(current === undefined && last !== undefined ? [] : describeSuspicion(details, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...(last === undefined ? [] : describeLastDeparture(last, details, now)),
@@ -223,8 +224,8 @@ function describeOverride(override: OverrideView, now: number): string {
 }
 
 /**
- * Returns a hint about the instance's last departure, or undefined if it has returned and is not
- * flapping.
+ * Returns a troubleshooting hint for the instance's last deregistration, or undefined if it has
+ * registered again and is not flapping.
  */
 function chooseHint(
   { departures, current, rejections }: InstanceDetails,
@@ -267,8 +268,8 @@ const RELISTED_MESSAGE =
   'The cluster relisted it as a suspect; its server has not registered again.';
 
 /**
- * Returns whether the instance's node was created after it timed out, which means that the leader
- * relisted it and its server did not re-register.
+ * Returns whether the leader put the instance back in the catalog as a suspect (possibly alive)
+ * after it timed out, without its server registering again.
  */
 function isRelisted({ current, suspect }: InstanceDetails): boolean {
   if (current === undefined || suspect === undefined) return false;
@@ -290,7 +291,7 @@ function describeReturn(last: DepartureView, current: CurrentInstance, now: numb
 function detectFlapping(departures: readonly DepartureView[], now: number) {
   const leaves = recentLeaves(departures, now);
   if (leaves.length < FLAPS_MIN) return undefined;
-  // The period is measured from the first of these departures.
+  // Measure the flapping period from the earliest recent deregistration.
   return { leaves: leaves.length, withinMs: Math.max(0, now - leaves[0]!.time) };
 }
 
@@ -312,7 +313,7 @@ function describeFlapping({ departures }: InstanceDetails, now: number): string[
   return [`It is flapping: it left ${flapStats.leaves} times within ${within} (${reasons}).`];
 }
 
-/** Describes how far back the service's departure record goes. */
+/** Describes how far back the cluster's record of the service's deregistrations goes. */
 function describeRecordCoverage(service: string, record: RecordCoverage, now: number): string {
   const { departures, oldestTime } = record;
   if (oldestTime === undefined) return `No instance has left ${service} recently.`;
@@ -327,7 +328,10 @@ interface ServiceDepartures {
   readonly service: string;
   /** IDs of the registered instances. */
   readonly registeredIds: ReadonlySet<string>;
-  /** Number of registered instances that are suspects. Defaults to 0. */
+  /**
+   * Number of registered instances that are suspects (timed out, but possibly alive). Defaults to
+   * 0.
+   */
   readonly suspects?: number;
   /** The service's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
@@ -389,13 +393,14 @@ export interface InstanceDetails extends InstanceName {
   /** The instance's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
   /**
-   * The bulk change in which the instance last left. Set only if none of its departures is still
-   * recorded.
+   * The event in which the instance left together with many others. Set only if no individual
+   * record of its deregistration remains.
    */
   readonly bulkChange?: BulkChangeEvent | undefined;
   readonly record: RecordCoverage;
   /**
-   * Tokens that were revoked or replaced before the instance last left, if that could be the cause.
+   * Audit entries of tokens that were revoked or replaced while the instance was registered. They
+   * may explain why it timed out.
    */
   readonly lostTokens: readonly AuditView[];
   /** Reasons why members rejected clients from the instance's address shortly before it left. */
@@ -404,7 +409,10 @@ export interface InstanceDetails extends InstanceName {
 
 interface SuspectDetails {
   readonly suspectRecord: RememberedSuspect;
-  /** The state of the service, used to explain why the suspect is or is not served. */
+  /**
+   * The service's settings and instances, used to explain why the timed-out instance does or does
+   * not receive traffic.
+   */
   readonly service: ServiceSnapshot;
 }
 
@@ -421,18 +429,24 @@ interface StartingDetails {
 
 interface CurrentInstance {
   readonly instance: Instance;
-  /** Milliseconds since the Unix epoch, by the leader's clock. */
+  /** When the instance registered, in Unix milliseconds by the leader's clock. */
   readonly joinedTime: number;
   readonly changedTime: number;
   /** ID of the owning session, or 0 for a static registration. */
   readonly session: number;
   /** Set only while the instance is STARTING. */
   readonly starting?: StartingDetails | undefined;
-  /** Set only while the instance is a suspect that was restored from a backup. */
+  /**
+   * Set only if the instance was restored from a backup and its server has not registered again
+   * yet.
+   */
   readonly restored?: RestoredPlaceholder | undefined;
 }
 
-/** The placeholder session of a restored instance whose server has not re-registered yet. */
+/**
+ * The temporary session that keeps an instance restored from a backup listed until its server
+ * registers again.
+ */
 interface RestoredPlaceholder {
   /** The label of the placeholder session, which says why the instance is retained. */
   readonly label: string;
@@ -440,7 +454,10 @@ interface RestoredPlaceholder {
   readonly until: number;
 }
 
-/** The extent of a service's departure record. */
+/**
+ * Describes how many deregistrations of a service the cluster has on record, and how far back they
+ * go.
+ */
 interface RecordCoverage {
   readonly departures: number;
   /** Time of the oldest recorded departure, or undefined if there is none. */
@@ -495,7 +512,9 @@ export async function fetchInstanceDetails(
     bulkChange: last === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
       isUnresponsive && !isTokenExpiry ? findLostTokens(await fetchAuditEntries(client), last) : [],
-    // Any reader of the service sees the departure, so only the refusals name an expired token.
+    // Also fetch the members' rejection logs after a token expiry, because only they name the
+    // token. The deregistration record omits it, since any reader of the service can see that
+    // record.
     rejections: isUnresponsive || isTokenExpiry ? await fetchRejections(client, last) : [],
     record: {
       departures: serviceDepartures.length,
@@ -555,10 +574,9 @@ function isKnown({ current, override, departures, bulkChange, suspect }: Instanc
 }
 
 /**
- * Finds the bulk change in which an instance left, from the members' recent events. These cover
- * more instances than the departure record, which keeps only the last few per service, but in less
- * detail. Errors yield undefined, so that they do not hide the rest of the explanation; the query
- * needs more than read permission on the service.
+ * Searches the members' recent events for one in which the instance left together with many others.
+ * Those events cover more instances than the per-service deregistration record. Returns undefined
+ * on any error, such as a missing permission, so that the rest of the explanation is still shown.
  */
 async function fetchBulkChange(
   client: Client,
@@ -600,7 +618,7 @@ function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] 
 
 /** Maximum number of audit entries to search. */
 const AUDIT_ENTRIES_MAX = 1_000;
-/** Maximum number of lost tokens to report. A longer list would not help to find the cause. */
+/** Maximum number of revoked or replaced tokens to report as possible causes of a timeout. */
 const TOKENS_MAX = 5;
 const TOKEN_PREFIX = 'token ';
 const REMOVED_SUFFIX = ' removed';
@@ -649,13 +667,13 @@ function describeLostTokens(lost: readonly AuditView[]): string {
 
 /** Members log repeats of the same rejection at most once per minute. */
 const LOG_THROTTLE_MS = 60_000;
-/** Maximum number of rejections to report. A longer list would not help to find the cause. */
+/** Maximum number of authentication rejections to report as possible causes of a timeout. */
 const REJECTIONS_MAX = 3;
 const REJECTION_EVENTS: ReadonlySet<string> = new Set(['access.login_failed', 'client.refused']);
 
 /**
- * Fetches the rejections that may explain a departure. Returns none if the client may not read the
- * members' events.
+ * Fetches the members' logged authentication rejections that may explain why an instance was
+ * deregistered. Returns none if the client may not read the members' events.
  */
 async function fetchRejections(
   client: Client,
@@ -675,7 +693,8 @@ async function fetchRejections(
  */
 function extractRejections(members: readonly MemberEvents[], departure: DepartureView): string[] {
   const since = rejectionWindowStart(departure);
-  // Under enforced rules the leader ends the session at the expiry, before the next heartbeat.
+  // If the token expired, also search one session timeout past the deregistration: the leader ends
+  // the session at the expiry, before the client's next heartbeat is rejected.
   const until = departure.time + (leftOnTokenExpiry(departure) ? departure.sessionTimeoutMs : 0);
   const reasons = members
     .flatMap(({ events }) => events)

@@ -260,7 +260,7 @@ async function measureWriteGap(client: Client, triggerFailover: () => void, sign
   const writeFor = async (ms: number): Promise<void> => {
     const end = performance.now() + ms;
     while (performance.now() < end && !signal.aborted) {
-      // A failed write only lengthens the gap.
+      // Ignore a failed write: it only lengthens the measured gap between successful writes.
       const write = client.set(WRITE_PROBE_PATH, String(acknowledged), { ...options, signal });
       await write.then(acknowledge, () => {});
       await sleep(WRITE_INTERVAL_MS);
@@ -276,8 +276,8 @@ async function measureWriteGap(client: Client, triggerFailover: () => void, sign
 }
 
 /**
- * Interval at which the demo's caller sends one request per UP server to the instances that
- * `discover('web')` picks: about 50 req/s per server.
+ * Interval at which the demo's caller sends one request per UP web server, which gives about 50
+ * req/s per server.
  */
 const TICK_MS = 20;
 const REQUEST_TIMEOUT_MS = 2_000;
@@ -377,8 +377,8 @@ async function callInstance({ id, url }: Instance, signal: AbortSignal): Promise
 }
 
 /**
- * How long to wait for a server's own IPC report of a step, which can arrive slightly after the
- * catalog event.
+ * How long the demo waits for a web server's IPC message that it joined, drained or left. That
+ * message can arrive slightly after the matching catalog event.
  */
 const WAIT_FOR_STEP_MS = 80;
 
@@ -478,7 +478,10 @@ const SERVER_IDS = ['red', 'green', 'blue'] as const;
 const NEW_VERSION_ID = 'gold';
 /** How long a stopped server stays down: long enough to notice on the screen. */
 const RESTART_DELAY_MS = 3_000;
-/** A reported step that is older than this belongs to an earlier event. */
+/**
+ * Maximum age of a web server's lifecycle message for it to be matched with a catalog event. An
+ * older message belongs to an earlier event.
+ */
 const STEP_MAX_AGE_MS = 1_000;
 
 type ErrorListener = (id: string, line: string) => void;
@@ -515,7 +518,8 @@ class WebServers {
   }
 
   /**
-   * Returns the `clockMs` time at which the server took the step, if it reported the step recently.
+   * Returns the time at which a web server joined, drained or left (`step`), or undefined if it has
+   * not reported that recently.
    */
   stepTime(id: string, step: ServerStep['step'], now: number): number | undefined {
     const existing = this.#steps.get(`${id} ${step}`);

@@ -62,9 +62,9 @@ export async function runProgram(
     const effect = predictSignalEffect(program.pid, signal);
     if (effect === 'end') void terminate(signal);
     else if (effect === 'stop') {
-      // The program's process group is orphaned, so the kernel would ignore a terminal stop signal;
-      // send SIGSTOP instead. Then stop this process too, because the user's shell is waiting for
-      // it.
+      // Suspend the wrapped program with SIGSTOP, because the kernel ignores terminal stop signals
+      // for its orphaned process group. Then suspend this process too, so that the user's shell
+      // regains control.
       program.signal('SIGSTOP');
       process.kill(process.pid, 'SIGSTOP');
     } else program.signal(signal, isForProcessGroup(signal));
@@ -107,11 +107,11 @@ function predictSignalEffect(
   if (signal === 'SIGINT' || signal === 'SIGTERM') return 'end';
   if (handling === 'handled') return 'none';
   const effect = defaultSignalEffect(signal);
-  // Only a parent shell could resume a stopped process, and without one the kernel ignores terminal
-  // stop signals too.
+  // Ignore a stop signal if there is no parent shell, because nothing could resume the process. The
+  // kernel does the same.
   if (effect === 'stop' && process.ppid <= 1) return 'none';
-  // If the handling is unknown, assume no effect: the signal may be a reload request, which must
-  // not take a server out of service.
+  // If it is unknown whether the program handles the signal, do not treat it as a termination: it
+  // may be a reload request, which must not drain the server.
   return effect === 'end' && handling === undefined ? 'none' : effect;
 }
 

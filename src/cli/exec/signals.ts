@@ -32,11 +32,14 @@ const NOT_FORWARDED: ReadonlySet<SignalName> = new Set<SignalName>([
   'SIGSEGV',
   'SIGSYS',
 ]);
-/** Alternative names of other signals. */
+/**
+ * Signal names that are aliases of other signals (SIGABRT and SIGIO), skipped so that no signal is
+ * handled twice.
+ */
 const ALIASES: ReadonlySet<SignalName> = new Set<SignalName>(['SIGIOT', 'SIGPOLL']);
 /**
- * The terminal sends these to a background process that reads or writes it, and repeats them
- * endlessly if they are handled.
+ * Signals that the terminal sends to a background process that reads from it or writes to it. They
+ * must not be handled, or the terminal would repeat them endlessly.
  */
 const BACKGROUND_IO_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>(['SIGTTIN', 'SIGTTOU']);
 const IGNORED_BY_DEFAULT: ReadonlySet<SignalName> = new Set<SignalName>([
@@ -218,8 +221,8 @@ const INIT_SCRIPT = [
 ].join('\n');
 
 /**
- * The terminal sends these to both the init shell and this process, so forwarding them would
- * deliver them twice.
+ * Signals typed at the keyboard, such as Ctrl-C. The init shell does not forward them, because the
+ * terminal already sends them to both the shell and its child.
  */
 const KEYBOARD_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
   'SIGINT',

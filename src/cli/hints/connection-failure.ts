@@ -45,7 +45,10 @@ const EMPTY_GRPC_MESSAGE = Buffer.alloc(5);
 
 /** Sentinel for a probe that timed out with no data while the connection stayed open. */
 const NO_RESPONSE = Buffer.alloc(0);
-/** The kernel still accepts connections for a process that is stopped or stuck. */
+/**
+ * The diagnosis for an endpoint that accepts connections but never responds, as happens when its
+ * process is stopped or stuck.
+ */
 const UNRESPONSIVE_MESSAGE =
   'it accepts connections but does not respond: a hung or overloaded member, or another program';
 const CLIENT_PORT_HINT = 'clients use a different port (8655 by default)';

@@ -50,8 +50,8 @@ function createServiceError(service: string, names: readonly string[] | undefine
 }
 
 /**
- * Returns a "not found" error for an instance. `departedIds` are IDs from the service's departure
- * record, which are also used as suggestions.
+ * Returns a "not found" error for an instance, with similar IDs as suggestions. `departedIds`, the
+ * IDs of recently deregistered instances, are suggested too.
  */
 export async function instanceNotFoundError(
   client: Client,

@@ -192,7 +192,8 @@ export function hasMaskedDigest(acl: readonly AclEntry[]): boolean {
 export const MASKED_ACL_REASON = 'reading its full ACL requires the admin permission';
 
 /**
- * Moves a path from under `from` to under `to`. Returns undefined if the path is not within `from`.
+ * Moves a path from under `oldRoot` to under `newRoot`. Returns undefined if the path is not within
+ * `oldRoot`.
  */
 export function rebasePath(path: string, from: string, to: string): string | undefined {
   if (!isWithin(path, from)) return undefined;
@@ -207,8 +208,8 @@ export function rebasePath(path: string, from: string, to: string): string | und
 const REPORTED_NODES_MAX = 20;
 
 /**
- * The result of importing one node. `there`: an identical node already exists. `differing`: a
- * different node exists and was left unchanged.
+ * The result of importing one node. `unchanged`: an identical node already exists. `differing`: a
+ * different node exists and was left as it is.
  */
 export type ImportOutcome = 'created' | 'unchanged' | 'differing' | 'replaced';
 

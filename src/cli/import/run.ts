@@ -334,7 +334,7 @@ interface NodeImportState {
   task: 'create' | 'set' | undefined;
   /** Whether the node's final ACL still has to be set. */
   needsAclUpdate: boolean;
-  /** The create count of the node that already exists in the tree. */
+  /** The number of children ever created under the node that already exists in the target tree. */
   createCount: number;
 }
 
@@ -370,9 +370,9 @@ function createImportState(node: PortableNode): NodeImportState {
 }
 
 /**
- * Compares a node with what already exists, and decides what to write. It runs again after an
- * attempt with an unknown outcome, and then keeps the earlier outcome so that the import's own
- * writes are not counted as pre-existing.
+ * Compares an imported node with the existing one, and decides what to write. When a batch is
+ * retried, the node keeps its first outcome, so that a node that the import itself created is not
+ * counted as already present.
  */
 function planNodeImport(
   copy: NodeImportState,

@@ -24,15 +24,14 @@ import {
 import { openDataDir, toStartFailure } from './start-failure.js';
 
 /**
- * How often an unprotected member repeats its warning. A warning every minute drowned out the rest
- * of the log.
+ * How often a member repeats its warning that its ports accept unauthenticated connections. A
+ * shorter interval would drown out the rest of the log.
  */
 const EXPOSURE_REMINDER_MS = 24 * 3_600_000;
 
 /**
- * Log a reduced connection limit only below this fraction of the requested one. The common
- * container limit of 20,000 open files allows slightly fewer connections than the default, which is
- * not worth reporting.
+ * If the open file limit reduces the connection limit to less than this fraction of the configured
+ * value, the member logs it. Smaller reductions are common in containers and not worth reporting.
  */
 const CONNECTION_CAP_LOG_RATIO = 0.9;
 

@@ -64,8 +64,8 @@ export function toStartFailure(error: unknown, options: StartupOptions): unknown
         message,
         `if ${options.dataDir} is not its directory, name that with --data-dir`,
       );
-    // The cluster returns these errors to a joining member, and their messages already include a
-    // hint.
+    // Add no hint to the errors that the cluster returns to a joining member, because their
+    // messages already include one.
     case 'ID_IN_USE':
     case 'DENIED':
     case 'OVERLOADED':

@@ -1,7 +1,7 @@
 /**
- * Operator actions on a rollout (start, pause, resume, roll back), and the controller that drives
- * it. Each action is a single write and works regardless of which process drives the rollout. An
- * impossible action throws an `Exit` with the reason.
+ * Operator actions on a canary rollout (start, pause, resume, roll back), and the controller that
+ * advances it. Each action is a single write to the service's settings, so any process can perform
+ * it. An action that is not possible throws an `Exit` with the reason.
  */
 
 import {
@@ -89,7 +89,8 @@ async function readBaseline(
 ): Promise<Baseline> {
   const { services, reports } = await client.calls(snapshot.service);
   const split = parseSplit(snapshot.settings);
-  // If the current split is for an earlier version, both of its sides count as old versions now.
+  // If the existing traffic split is for an earlier version, count the calls to both of its
+  // versions as the baseline for the new rollout.
   const isSameVersion = split !== undefined && formatVersionTag(split) === version;
   const oldVersionReports = reports.map((report) => ({
     identityHash: report.identityHash,

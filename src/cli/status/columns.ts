@@ -27,10 +27,7 @@ export const getMemberColumns = (members: readonly MemberView[]): readonly Colum
   },
 ];
 
-/**
- * Shows whether the CLI can reach each member. The CLI's own machine may be the one that is
- * partitioned.
- */
+/** The table column that shows whether the CLI's machine can reach each member directly. */
 export const REACHABLE_COLUMN: Column<MemberView> = {
   title: 'REACHABLE',
   value: ({ reachability }) => reachability,

@@ -22,7 +22,10 @@ import { onSignals, terminationSignals } from '../exec/signals.js';
 import { type Column, pad, printable, printLine, renderTable } from '../output.js';
 import { describeUnhealthy, getMemberColumns, USAGE_COLUMNS } from './columns.js';
 
-/** Maximum time between the two samples that rates are computed from when there is no terminal. */
+/**
+ * Maximum time between the two status samples from which request and CPU rates are computed, when
+ * the output is not a terminal.
+ */
 const SAMPLE_INTERVAL_MS_MAX = 2_000;
 const EVENTS_WINDOW_MS = 15 * 60_000;
 
@@ -223,9 +226,7 @@ type CallerCounts = Readonly<Record<api.CallerState, number>>;
 export interface StatusSnapshot extends ClusterStatus {
   /** The unhealthy services, or undefined if they could not be fetched. */
   readonly unhealthy: readonly api.ServiceSummary[] | undefined;
-  /**
-   * Time at which `unhealthy` was fetched. This and `now` are in milliseconds since the Unix epoch.
-   */
+  /** When the list of unhealthy services was fetched, in Unix milliseconds. */
   readonly unhealthyAt: number;
   /**
    * Number of callers by state, or undefined if any reachable member failed to report its counts.

@@ -60,7 +60,10 @@ export async function runHooks(
   await Promise.all(hookLoops);
 }
 
-/** A change to a service's instances or split, together with the resulting instances and split. */
+/**
+ * A change to a service's instances or traffic split, together with the resulting instances and
+ * split.
+ */
 interface RoutedChange extends Omit<Change, 'event'> {
   readonly event: Change['event'] | SplitChange['event'];
   readonly split?: Split | undefined;
@@ -69,8 +72,8 @@ interface RoutedChange extends Omit<Change, 'event'> {
 type Changes = AsyncIterable<RoutedChange>;
 
 /**
- * Like `watchInstanceChanges`, but also yields each change of the split that changes the URLs to
- * call.
+ * Yields every change to a service's instances, and every change to its traffic split that changes
+ * which URLs receive traffic.
  */
 async function* watchRoutedChanges(client: Client, service: string, signal: AbortSignal): Changes {
   const splits = watchSplitChanges(client, service, signal);
@@ -155,9 +158,8 @@ async function postNotifications(
 }
 
 /**
- * A coalesced update for a consumer that is slower than its source. Only the latest value is
- * buffered, however many arrive. An intermediate state, which further events complete immediately,
- * is never delivered.
+ * The latest value from a source that produces values faster than its consumer reads them. Earlier
+ * unread values are dropped.
  */
 export interface LatestValue<T> {
   readonly value: T;
@@ -182,8 +184,8 @@ export async function* coalesceLatest<T>(
 ): AsyncGenerator<LatestValue<T>, void, undefined> {
   const slot = new LatestValueSlot(isComplete);
   const fillTask = slot.fill(sources);
-  // This promise is awaited after the loop. Until then, suppress the unhandled rejection; a failure
-  // only ends the loop.
+  // Suppress an unhandled rejection for now. If a source fails, the loop below ends, and the error
+  // is thrown when this promise is awaited after it.
   fillTask.catch(() => {});
   for (let isFirst = true; await slot.untilFilled(); isFirst = false) {
     if (debounceMs > 0 && !isFirst) await slot.untilQuiet(debounceMs);
@@ -357,7 +359,10 @@ type InstanceListEvent = InstanceEvent & {
 
 export interface Change {
   readonly event: InstanceListEvent;
-  /** The cluster epoch that the event's revision belongs to. */
+  /**
+   * Identifies the cluster history that the event's revision belongs to. It changes when the
+   * cluster is restored from a backup.
+   */
   readonly clusterEpoch?: string | undefined;
   /** The instances after the change, in registration order. */
   readonly instances: readonly Instance[];
@@ -367,8 +372,8 @@ export interface Change {
 const NO_REVISION = -1;
 const CONFIRM_RETRY_MS = 1_000;
 /**
- * How long to wait before confirming an empty instance list after the cluster epoch changed, so
- * that live servers can register with the new cluster.
+ * How long to wait before confirming an empty instance list after the cluster was restored or
+ * replaced, so that live servers can register again.
  */
 const REREGISTER_WAIT_MS = 3_000;
 
@@ -396,7 +401,8 @@ export async function* watchInstanceChanges(
     const delayMs = isNewEpoch && event.resync ? REREGISTER_WAIT_MS : 0;
     const confirmedEvent = await confirmIfEmpty(client, { service, event, delayMs }, signal);
     if (confirmedEvent === undefined) return;
-    // The confirming read may be ahead of the watch. Skip the watch events that it already covers.
+    // The read that confirmed the empty list may be ahead of the watch. Remember its revision, to
+    // skip the watch events that it already covers.
     if (confirmedEvent !== event) confirmedRevision = confirmedEvent.revision;
     if (confirmedEvent.type === 'snapshot') clusterEpoch = confirmedEvent.clusterEpoch;
     list = applyEvent(list, confirmedEvent);
@@ -405,8 +411,8 @@ export async function* watchInstanceChanges(
 }
 
 /**
- * Returns whether an event updates the instance list. Synthetic changes computed during a resync
- * are skipped, because the snapshot that follows covers them.
+ * Returns whether an event should be applied to the instance list. Changes that the client inferred
+ * after missing events are skipped, because a full snapshot follows them.
  */
 function isInstanceListEvent(event: InstanceEvent): event is InstanceListEvent {
   if (event.type === 'stale' || event.type === 'live') return false;
@@ -470,8 +476,8 @@ export interface Notification {
   readonly revision: number;
   readonly service: string;
   /**
-   * The cluster epoch that the revision belongs to. Revisions from different epochs must not be
-   * compared.
+   * Identifies the cluster history that the revision belongs to; it changes after a restore.
+   * Revisions from different epochs must not be compared.
    */
   readonly clusterEpoch?: string;
   /** Set on a resync, when changes may have been missed. */

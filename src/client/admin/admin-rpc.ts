@@ -40,8 +40,8 @@ export class AdminRpc extends UnaryCalls {
   }
 
   /**
-   * Sends a read RPC. `memberMsMax` raises the per-member timeout for reads that are slower than
-   * usual.
+   * Sends a read RPC. `memberMsMax` is how long to wait for one member before trying another; raise
+   * it for slow reads.
    */
   read<Request, Response extends object>(
     method: Method<Request, Response>,

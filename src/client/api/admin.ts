@@ -30,8 +30,8 @@ export interface ServiceSettingsInput {
   readonly policy?: string | undefined;
   /**
    * Protection threshold, in percent. While healthy instances make up less than this percentage of
-   * healthy plus suspect instances, the cluster serves the suspects too. Default: 0 (suspects are
-   * served only as a last resort).
+   * healthy plus suspect (timed-out) instances, the cluster serves the suspects too. Default: 0
+   * (suspects are served only as a last resort).
    */
   readonly minimumHealthy?: number | undefined;
   /** Load-balancing settings and custom fields. Custom field names must start with `x-`. */
@@ -58,8 +58,8 @@ export interface OverrideView extends Omit<Override, 'revision'> {
 }
 
 /**
- * Result of a registration dry run. It reserves nothing, so another server may still take the ID
- * first.
+ * Result of a registration dry run. A dry run does not reserve the instance ID, so another server
+ * may still take it first.
  */
 export interface RegistrationPreview extends Omit<wire.PreviewRegisterResponse, 'override'> {
   /** The operator override that would apply to the instance, if any. */
@@ -176,7 +176,9 @@ export interface Admin {
     options?: CallOptions & { readonly service?: string | undefined },
   ): Promise<readonly OverrideView[]>;
 
-  /** Returns the last 50 ended registrations of a service, oldest first. */
+  /**
+   * Returns the records of a service's last 50 deregistrations, with their reasons, oldest first.
+   */
   departures(
     service: string,
     options?: CallOptions & { readonly id?: string | undefined },
@@ -225,13 +227,13 @@ export interface AuditOptions extends CallOptions {
   readonly values?: boolean | undefined;
 }
 
-/** Options of `purgeHistory`. */
+/** Options for `Admin.purgeHistory`, which deletes previous values of a node. */
 export interface PurgeHistoryOptions extends CallOptions, AuditInfo {
   /** Revision of the value to purge. Default: all previous values. */
   readonly value?: RevisionNumber | undefined;
 }
 
-/** What `purgeHistory` did. */
+/** Result of `Admin.purgeHistory`: the number of values purged and the revision of the purge. */
 export type PurgeHistoryResult = wire.PurgeHistoryResponse;
 
 /**

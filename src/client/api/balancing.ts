@@ -105,8 +105,9 @@ export interface LimitOptions {
 /** Retry policy and retry budget of `Discovery.run`. */
 export interface RetryOptions {
   /**
-   * Maximum attempts per call, including the first; 1 disables retries. Refused connections are not
-   * counted, up to ten attempts in total. Default: 3.
+   * Maximum attempts per call, including the first; 1 disables retries. Default: 3. An attempt
+   * whose connection is refused does not count toward this limit, but a call never makes more than
+   * ten attempts in total.
    */
   readonly maxAttempts?: number | undefined;
   /** Retry budget, as a percentage of the calls in the last ten seconds. Default: 20. */
@@ -142,9 +143,9 @@ export interface BalancingOptions {
    */
   readonly slowStartMs?: number | undefined;
   /**
-   * Panic threshold, in percent. While this client considers fewer than this percentage of the
-   * endpoints healthy, it also uses the unhealthy ones. Suspects are not counted. Default: 0 (panic
-   * only when no endpoint is healthy).
+   * Panic threshold in percent, as in Envoy. While this client considers fewer than this percentage
+   * of the endpoints healthy, it also uses the unhealthy ones. Suspect (timed-out) instances are
+   * not counted. Default: 0 (panic only when no endpoint is healthy).
    */
   readonly panicPercent?: number | undefined;
   /**

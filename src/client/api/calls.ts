@@ -80,7 +80,10 @@ export interface Calls {
    * has no split.
    */
   readonly split: string;
-  /** Statistics for both versions, reported since the split's seed or weight last changed. */
+  /**
+   * Call statistics for the old and new versions of the traffic split, reported since the split's
+   * seed or weight last changed.
+   */
   readonly reports: readonly SplitCalls[];
   /**
    * Number of reports for this split that were ignored because the sender lacks the `report`

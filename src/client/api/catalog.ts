@@ -100,7 +100,8 @@ export type InstancePatch = {
 export interface Registration extends AsyncDisposable {
   readonly service: string;
   /**
-   * The instance ID. A generated ID changes to the next candidate if another server takes it over.
+   * The instance ID. If the SDK generated the ID and another server takes it over, the SDK
+   * registers under a different generated ID.
    */
   readonly id: string;
   readonly url: string;
@@ -153,7 +154,7 @@ export interface InstanceList {
   readonly clusterEpoch?: ClusterEpoch | undefined;
 }
 
-/** Options of `watchInstances`. */
+/** Options for `Client.watchInstances`: an instance filter and an abort signal. */
 export interface WatchInstancesOptions {
   readonly filter?: InstanceFilter | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -164,8 +165,8 @@ interface InstanceEventBase {
   readonly time: number;
   readonly revision: RevisionNumber;
   /**
-   * True if more events of the same batch follow: the rest of this revision, or the snapshot after
-   * a gap. The instance list is inconsistent until the batch ends.
+   * True if more events of the same batch follow. A batch holds the changes of one revision, or a
+   * resync after missed events. The instance list is inconsistent until the batch ends.
    */
   readonly more?: boolean | undefined;
 }
@@ -198,12 +199,15 @@ export type InstanceEvent =
   | (InstanceEventBase & { readonly type: 'stale'; readonly ageMs: number })
   | (InstanceEventBase & { readonly type: 'live' });
 
-/** An immutable snapshot of a service's instances, with the state of the discovery view. */
+/**
+ * An immutable snapshot of a service's instances, with the freshness (`state`) of the client's
+ * cached list.
+ */
 export interface InstanceSet extends InstanceList {
   readonly state: DiscoveryState;
   /**
-   * The error that currently prevents this client from reading the service, if any. The view keeps
-   * its last known list and retries.
+   * The error that currently prevents this client from reading the service, if any. The client
+   * keeps its last known instance list and retries.
    */
   readonly error?: RollcallError | undefined;
 }
@@ -334,11 +338,15 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
   readonly subset: readonly Instance[] | undefined;
   readonly revision: RevisionNumber;
   readonly state: DiscoveryState;
-  /** Milliseconds since the view was last known to be current; 0 while LIVE. */
+  /**
+   * Milliseconds since the cached instance list was last known to be current; 0 while `state` is
+   * LIVE.
+   */
   readonly ageMs: number;
   /**
    * Resolves once the instance list is loaded and at least `min` instances (default: 1) are UP.
-   * Suspects do not count, although they may be picked. Use `min: 0` to wait only for the list.
+   * Suspect (timed-out) instances do not count, although they may be picked. Use `min: 0` to wait
+   * only for the list.
    */
   ready(options?: CallOptions & { readonly min?: number | undefined }): Promise<Discovery>;
   /**
@@ -368,10 +376,11 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
   ): Promise<T>;
   /** The service settings, or undefined until they are loaded. */
   readonly settings: ServiceSettingsView | undefined;
-  /** Returns a plain-data snapshot of the view, for logs and tests. */
+  /** Returns a plain-data snapshot of the cached instances and their health, for logs and tests. */
   describe(): DiscoveryDescription;
   /**
-   * Calls the listener on every change of the view, and immediately if the view is already loaded.
+   * Calls the listener on every change of the instance list or its state, and immediately if the
+   * list is already loaded.
    */
   subscribe(listener: (set: InstanceSet) => void): Disposable;
   /** Calls the listener on health events, such as when an instance is ejected or readmitted. */
@@ -380,6 +389,6 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
    * Calls the listener when an attempt of `run` or `acquire` completes or finds no usable instance.
    */
   watchCalls(listener: (call: CallEvent) => void): Disposable;
-  /** Stops watching the service and releases the view's resources. */
+  /** Stops watching the service and releases the cached instance list. */
   close(): Promise<void>;
 }

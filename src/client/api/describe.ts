@@ -49,7 +49,7 @@ export interface RegistrationDescription {
   readonly reason: string | undefined;
 }
 
-/** Snapshot of one of this client's service discovery views. */
+/** Snapshot of this client's cached instance list and load-balancer state for one service. */
 export interface DiscoveryDescription {
   readonly service: string;
   readonly state: DiscoveryState;
@@ -115,7 +115,7 @@ export type RegistrationState =
   | 'CLOSED';
 
 /**
- * Freshness of a discovery view. A STALE view keeps its last known list. CONFIRMED_EMPTY means that
- * a quorum read found no instances.
+ * Freshness of a client's cached instance list. While STALE, the client keeps its last known list.
+ * CONFIRMED_EMPTY means that a quorum read found no instances.
  */
 export type DiscoveryState = 'PENDING' | 'LIVE' | 'STALE' | 'CONFIRMED_EMPTY' | 'CLOSED';

@@ -34,8 +34,8 @@ export interface SlowRequestsOptions extends MemberCallOptions {
 /** Options for `Diagnosis.events`. */
 export interface EventsOptions extends SlowRequestsOptions {
   /**
-   * If set ("service/id"), returns only the bulk change in which this instance last left, listing
-   * only that instance.
+   * Instance to filter by, as "service/id". If set, the result has only the event for that
+   * instance's latest deregistration, and omits the other instances that left with it.
    */
   readonly instance?: string | undefined;
 }

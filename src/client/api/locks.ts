@@ -52,8 +52,8 @@ export interface HeldLock extends AsyncDisposable {
 export interface Lock {
   readonly path: string;
   /**
-   * The error that currently prevents waiters from rejoining the lock's queue, if any. They keep
-   * retrying.
+   * The error that currently prevents waiting callers from rejoining the lock's queue after a lost
+   * session, if any. The SDK keeps retrying.
    */
   readonly error: RollcallError | undefined;
   /**
@@ -80,8 +80,8 @@ export interface Semaphore {
   readonly path: string;
   readonly limit: number;
   /**
-   * The error that currently prevents waiters from rejoining the semaphore's queue, if any. They
-   * keep retrying.
+   * The error that currently prevents waiting callers from rejoining the semaphore's queue after a
+   * lost session, if any. The SDK keeps retrying.
    */
   readonly error: RollcallError | undefined;
   /**
@@ -147,8 +147,8 @@ export interface Leader {
 export interface Election {
   readonly path: string;
   /**
-   * The error that currently blocks `run`, `observe` or candidates rejoining the queue, if any.
-   * They keep retrying.
+   * The error that currently prevents this client from joining or observing the election, if any.
+   * The SDK keeps retrying in the background.
    */
   readonly error: RollcallError | undefined;
   /**
@@ -184,7 +184,8 @@ export interface IdsOptions {
 export interface Ids<Id> extends AsyncDisposable {
   /**
    * Returns the next ID, which is greater than all IDs that this process has generated under the
-   * same name. Throws UNAVAILABLE if no member has responded for 30 to 60 seconds.
+   * same generator name. Throws UNAVAILABLE if no cluster member has responded for 30 to 60
+   * seconds.
    */
   next(): Id;
   /**

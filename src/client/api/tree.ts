@@ -298,7 +298,10 @@ export type WatchEvent =
    * leader for `ageMs`.
    */
   | { readonly type: 'stale'; readonly ageMs: number }
-  /** Everything up to `revision` has been delivered, and a leader is confirmed. */
+  /**
+   * The watch is up to date: all events up to `revision` have been delivered, and the member is in
+   * contact with the leader.
+   */
   | { readonly type: 'live'; readonly revision: RevisionNumber };
 
 /**

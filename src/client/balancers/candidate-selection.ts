@@ -1,8 +1,8 @@
 /**
- * Candidate selection: narrows the endpoints returned by `route` before the balancing policy sees
- * them. It selects the active failover group, then that group's usable endpoints (all of them in
- * panic mode), then those in the local zone. No stage looks at an instance's state. Each stage is a
- * pure, single pass over the list.
+ * Candidate selection: narrows a service's routable endpoints before the load-balancing policy
+ * picks one. It selects the active failover group, then that group's usable endpoints (all of them
+ * in panic mode, when too few are healthy), then those in the local zone. Instances that are not UP
+ * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { WeightedEndpoint } from './balancer.js';
@@ -23,13 +23,13 @@ export interface Selection {
    */
   readonly fallbacks: readonly WeightedEndpoint[];
   /**
-   * Endpoints for retries: the healthy selected endpoints, plus the healthy fallbacks if some
-   * selected ones are unhealthy.
+   * Endpoints to which a retry may go: the healthy selected endpoints, plus the healthy fallback
+   * endpoints if some selected ones are unhealthy.
    */
   readonly healthy: readonly WeightedEndpoint[];
   /**
-   * Endpoints that receive traffic in normal operation. While half-open endpoints are probed, this
-   * includes both them and the endpoints that take the remaining calls.
+   * Endpoints that receive traffic in normal operation. This includes endpoints that get only probe
+   * calls because their circuit breaker is half-open.
    */
   readonly inUse: readonly WeightedEndpoint[];
   /** True in panic mode: so few endpoints are healthy that unhealthy ones are used too. */
@@ -39,8 +39,9 @@ export interface Selection {
 }
 
 /**
- * Runs all selection stages. `candidates` are in registration order, and a duplicate counts twice.
- * The result has at least one endpoint unless `candidates` is empty.
+ * Narrows the candidates by failover group, health and zone. `candidates` must be in registration
+ * order, and a duplicate counts twice. The result has at least one endpoint unless `candidates` is
+ * empty.
  */
 export function selectCandidates(
   candidates: readonly Candidate[],
@@ -66,8 +67,8 @@ export function selectCandidates(
 }
 
 /**
- * Puts half-open endpoints ahead of the selection. Each receives calls only while its circuit
- * breaker allows probes.
+ * Gives priority to endpoints whose circuit breaker is half-open, so that they receive probe calls.
+ * The previously selected endpoints become fallbacks and take all other calls.
  */
 function withProbeTargets(
   probeTargets: readonly WeightedEndpoint[],
@@ -107,8 +108,9 @@ export function selectForNewVersion(
 }
 
 /**
- * Returns the healthy endpoints for retries. With subsetting, it leaves the subset only if none of
- * it is healthy, because each extra endpoint needs a new connection.
+ * Returns the healthy endpoints to which a retry may go. If the client calls only a subset of the
+ * instances, endpoints outside it are used only when none inside is healthy, because each extra
+ * endpoint needs a new connection.
  */
 function selectHealthy(
   endpoints: readonly Candidate[],
@@ -140,13 +142,13 @@ export interface Candidate {
   /** True if the endpoint's circuit breaker is half-open and lets probe calls through. */
   readonly isHalfOpen: boolean;
   /**
-   * With subsetting (`subset.ts`): how many instances of the full service this candidate
-   * represents, in an arbitrary unit.
+   * Set if the client calls only a subset of the instances (`subset.ts`): the relative number of
+   * the service's instances that this candidate stands for.
    */
   readonly representedCount?: number;
   /**
-   * True if the candidate is just outside the client's subset. It is a fallback for calls that
-   * exclude the whole subset.
+   * True if the endpoint is a spare outside the subset of instances that this client normally
+   * calls. It is used only for calls that exclude the whole subset.
    */
   readonly isStandby?: boolean;
 }
@@ -184,8 +186,8 @@ export function isLocallyHealthy({ isUsable, isHalfOpen }: Candidate): boolean {
 }
 
 /**
- * Clamps a weight. Endpoints have weight 0 only if all of them do, so 0 becomes 1 to give them
- * equal shares.
+ * Clamps a positive weight to WEIGHT_MIN..WEIGHT_MAX. A weight of 0 occurs only when all endpoints
+ * have it, so it becomes 1 to give them equal shares.
  */
 function clampWeight(weight: number): number {
   return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 1;
@@ -193,9 +195,8 @@ function clampWeight(weight: number): number {
 
 /**
  * Selects the usable endpoints, or all of them in panic mode. Panic mode applies if no endpoint is
- * healthy, or fewer than `panicPercent` percent are. An endpoint with a half-open breaker is usable
- * but not healthy. Suspects are excluded from the percentage, so they neither start nor end panic
- * mode.
+ * healthy, or fewer than `panicPercent` percent are. An endpoint with a half-open circuit breaker
+ * is usable but not healthy. Suspect (timed-out) instances are excluded from the percentage.
  */
 function applyPanicThreshold(candidates: readonly Candidate[], panicPercent: number) {
   if (candidates.every(isLocallyHealthy)) return { selected: candidates, isPanic: false };

@@ -1,7 +1,7 @@
 /**
- * The resolved load-balancing configuration of one discovery view, with every field filled in.
- * `discovery/balancing-config.ts` builds it from the caller's options, the service settings and the
- * defaults.
+ * The resolved load-balancing configuration that a client uses for one service, with every field
+ * filled in. `discovery/balancing-config.ts` builds it from the caller's options, the service
+ * settings and the defaults.
  */
 import type { Split } from '../../model/split.js';
 import type {

@@ -72,9 +72,9 @@ const POINTS_PER_INSTANCE = 512;
 const POINTS_MIN = 1024;
 const POINTS_MAX = 32_768;
 /**
- * The typical weight is rounded to TYPICAL_WEIGHT times a power of TYPICAL_WEIGHT_STEP. The steps
- * are coarse so that list changes rarely cross one, which would change every instance's point
- * count.
+ * The number of ring points per unit of weight depends on the mean weight, rounded to
+ * TYPICAL_WEIGHT times a power of TYPICAL_WEIGHT_STEP. The rounding is coarse so that adding or
+ * removing an instance rarely changes the other instances' point counts.
  */
 const TYPICAL_WEIGHT = 100;
 const TYPICAL_WEIGHT_STEP = 16;
@@ -87,9 +87,8 @@ const HASH_SPACE = 2 ** 32;
 const OWNER_SPACE = 2 ** 21;
 
 /**
- * A hash ring: 32-bit points, each with the list index of its owner. Point counts depend only on
- * the current list, never on earlier ones, so all clients build the same ring. On a change, only
- * the new points are hashed and sorted, then merged with the retained ones.
+ * A consistent-hash ring: sorted 32-bit points, each with the index of the endpoint that owns it.
+ * The ring depends only on the current endpoint list, so all clients build the same ring.
  */
 export interface Ring {
   /** The hash points, in ascending order. */
@@ -115,7 +114,8 @@ export function findRingPosition({ points }: Ring, hash: number): number {
 interface RingOwner {
   readonly hash: number;
   /**
-   * Second hash of the ID. It breaks ties between equal points and rounds fractional point counts.
+   * Second hash of the instance ID, used to order equal ring points and to round the instance's
+   * point count deterministically.
    */
   readonly tieBreaker: number;
   points: number;
@@ -201,8 +201,8 @@ function roundToTypicalWeight(mean: number): number {
 }
 
 /**
- * Generates the points of the owners at `indexes`, each packed as point * OWNER_SPACE + owner
- * index, in ascending order.
+ * Generates the sorted hash ring points of the instances at `indexes`. Each is packed into one
+ * number as point * OWNER_SPACE + instance index.
  */
 function generatePoints(owners: readonly RingOwner[], indexes: readonly number[]): Float64Array {
   const count = indexes.reduce((sum, index) => sum + owners[index]!.points, 0);
@@ -269,8 +269,8 @@ function breakTies({ points, owners }: Ring, ringOwners: readonly RingOwner[]): 
 }
 
 /**
- * A 64-bit hash of an instance ID. With only 32 bits, one of two colliding IDs would never get the
- * higher score.
+ * A 64-bit hash of an instance ID, for rendezvous hashing. With only 32 bits, two IDs could
+ * collide, and one of those instances would never be picked.
  */
 interface IdHash {
   readonly low: number;
@@ -390,14 +390,17 @@ class LoadBound {
     this.#totalWeight = weights.reduce((sum, weight) => sum + weight, 0);
   }
 
-  /** Counts a pick. Must be called at the start of every pick. */
+  /**
+   * Counts a pick, so that the total of in-flight requests is recomputed periodically. Must be
+   * called at the start of every pick.
+   */
   countPick(): void {
     this.#picksSinceCount++;
   }
 
   /**
-   * Returns true if the endpoint can take one more request. An idle endpoint always can, because
-   * the bound is rounded up.
+   * Returns true if the endpoint's in-flight requests are below its load bound, so that it can take
+   * one more. Always true for an idle endpoint.
    */
   hasCapacity(index: number): boolean {
     const { active } = this.#endpoints[index]!.load;

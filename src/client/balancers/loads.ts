@@ -1,7 +1,8 @@
 /**
- * Tracks in-flight requests and latency per instance for one discovery view, across changes of the
- * list, picker and policy. The counts are stored in one contiguous array, so that a pick among
- * 20,000 instances touches little memory. Invariant: no request is ever counted in a freed row.
+ * Tracks in-flight requests and latency for each instance of a service, across changes of the
+ * instance list and the load-balancing policy. The counts are stored in one contiguous array, so
+ * that a pick among 20,000 instances touches little memory. Invariant: an instance's array slot is
+ * freed only when it has no requests in flight.
  */
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { Instance } from '../../model/instance.js';
@@ -10,7 +11,7 @@ const INITIAL_ROWS = 16;
 
 type InstanceIds = readonly Pick<Instance, 'id'>[];
 
-/** In-flight request counters of one discovery view, with one row for each instance. */
+/** In-flight request counters for one service, with one row for each instance. */
 export class InFlightTable {
   /** In-flight counts, indexed by row. The array is replaced when it grows, so do not cache it. */
   counts = new Int32Array(INITIAL_ROWS);

@@ -17,16 +17,16 @@ export function createP2c({ random }: PolicyOptions): Policy {
 
 function createP2cPicker(sampler: WeightedSampler): Picker {
   const { endpoints, weights } = sampler;
-  /** All endpoints belong to one view, so they share one table of in-flight counts. */
+  /** All endpoints belong to one service, so they share one table of in-flight request counts. */
   const table = endpoints[0]?.load.table;
   const rows = new Int32Array(endpoints.length);
   for (let index = 0; index < endpoints.length; index++) rows[index] = endpoints[index]!.load.row;
   const getInFlightCount = (index: number): number => table!.counts[rows[index]!]!;
   /**
-   * Returns the index of the chosen endpoint. An idle first sample wins immediately, so weights
-   * decide while all endpoints are idle. If both samples are the same endpoint, it is compared with
-   * a uniformly chosen other one, so that a hung instance cannot win unopposed. That other endpoint
-   * was not sampled by weight, so it is penalized for a lower weight.
+   * Samples two endpoints by weight and returns the index of the less loaded one. If the first has
+   * no requests in flight, it wins immediately. If the same endpoint is sampled twice, it is
+   * compared with another one chosen uniformly, so that a hung instance cannot win by default; that
+   * other endpoint is penalized if its weight is lower.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
     const first = sampler.sample(exclusion);
@@ -49,11 +49,14 @@ function createP2cPicker(sampler: WeightedSampler): Picker {
  */
 const UNKNOWN_COST = 1e12;
 /**
- * An instance that has not been picked for this long may have recovered, so it is eligible for a
- * forced pick.
+ * An instance that has not been picked for this long may have recovered, so it is occasionally
+ * picked despite its latency, to get a fresh measurement.
  */
 const FORCE_AFTER_MS = 1_000;
-/** At most one in this many picks is forced, which is rare enough not to affect p99 latency. */
+/**
+ * At most one in this many picks goes to the slower instance to remeasure its latency, which is
+ * rare enough not to affect p99 latency.
+ */
 const FORCE_EVERY = 200;
 
 /**
@@ -78,7 +81,10 @@ interface LastPick {
   atMs: number;
 }
 
-/** Tracks when each instance was last picked, across pickers, to decide on forced picks. */
+/**
+ * Tracks when each instance was last picked, so that a slow instance that has gone unused is
+ * occasionally picked to remeasure its latency.
+ */
 class PickHistory {
   readonly #byLoad = new WeakMap<Load, LastPick>();
   #picksSinceForced = 0;
@@ -102,8 +108,8 @@ class PickHistory {
 }
 
 /**
- * Creates a latency-aware P2C picker. If both samples are the same endpoint, it is compared with a
- * uniformly chosen other one, as in plain P2C.
+ * Creates a latency-aware power-of-two-choices (P2C) picker. If the same endpoint is sampled twice,
+ * it is compared with another one chosen uniformly at random.
  */
 function createP2cEwmaPicker(
   sampler: WeightedSampler,
@@ -113,8 +119,8 @@ function createP2cEwmaPicker(
   const { endpoints, weights } = sampler;
   const lastPicks = endpoints.map((endpoint) => pickHistory.getLastPick(endpoint));
   /**
-   * Picks the cheaper of two endpoints, unless a forced pick applies. `penalty` multiplies the
-   * second endpoint's cost.
+   * Picks the endpoint with the lower cost (latency times load), except when the other one is due
+   * for a latency remeasurement. `penalty` multiplies the second endpoint's cost.
    */
   const choose = (first: number, second: number, penalty: number): WeightedEndpoint => {
     const nowMs = now();

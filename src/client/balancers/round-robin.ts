@@ -70,7 +70,10 @@ class RoundRobinPicker implements Picker {
   }
 }
 
-/** Resolution of the random initial offset of an instance's schedule. */
+/**
+ * Number of distinct random values for an instance's initial offset in the weighted round-robin
+ * schedule.
+ */
 const SCALE = 2 ** 30;
 
 /**
@@ -102,7 +105,10 @@ export function createWeightedRoundRobin({ random }: PolicyOptions): Policy {
   };
 }
 
-/** The schedule offsets of all instances, retained across pickers. */
+/**
+ * Stores each instance's time until its next weighted round-robin turn, so that the schedule
+ * survives changes of the instance list.
+ */
 class ScheduleOffsets {
   readonly #byLoad = new WeakMap<Load, ScheduleOffset>();
   readonly #random: Random;
@@ -180,7 +186,10 @@ function createWeightedRoundRobinPicker(
       siftDown(heap, deadlines, position);
       return endpoints[index];
     },
-    /** Saves each endpoint's remaining offset for the next picker. */
+    /**
+     * Saves each endpoint's remaining time until its next turn, so that the picker for the next
+     * instance list continues the schedule.
+     */
     save(): void {
       for (const [index, offset] of endpointOffsets.entries())
         offset.periods = Math.max(0, (deadlines[index]! - now) * weights[index]!);

@@ -11,11 +11,14 @@ import type { BalancingConfig } from './config.js';
 export type SubsetConfig = Pick<BalancingConfig, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
 
 /**
- * Minimum number of instances to track. With fewer, a client could not tell one failing instance
- * from a failing service.
+ * Minimum number of instances whose health a client tracks, even with a smaller subset. With fewer,
+ * it could not tell one failing instance from a failing service.
  */
 const TRACKED_MIN = 10;
-/** Bounds the search for healthy endpoints when `panicPercent` is 0: twice the subset. */
+/**
+ * When `panicPercent` is 0, the search for a healthy subset assumes that this percentage of
+ * endpoints is healthy, so it examines up to twice the subset size.
+ */
 const SEARCH_PERCENT_DEFAULT = 50;
 /**
  * A 32-bit hash and a 21-bit index are packed into one double, so that they can be sorted as plain
@@ -23,13 +26,17 @@ const SEARCH_PERCENT_DEFAULT = 50;
  */
 const INDEX_SPACE = 2 ** 21;
 const HASH_SPACE = 2 ** 32;
-/** Fixed-point scale for `representedCount`, so that its sums are exact integers. */
+/**
+ * Fixed-point scale for the number of instances that each subset member stands for
+ * (`representedCount`), so that sums are exact integers.
+ */
 const SCALE = 1_000;
 
 /**
- * Returns, in registration order, the first `subset` healthy endpoints of each partition and the
- * unhealthy ones ranked before them. The search is bounded, so that a client does not try every
- * instance when the whole service fails. `seed` is the client's hash seed, from 0 to 2 ** 32.
+ * Selects the subset of instances that this client calls. Within each zone and failover group, it
+ * ranks the instances by hash and takes them until `subset` healthy ones are included. The search
+ * is bounded, so that a client does not try every instance when the whole service fails. The result
+ * is in registration order. `seed` is the client's hash seed, from 0 to 2 ** 32.
  */
 export function selectSubset(
   candidates: readonly Candidate[],
@@ -63,8 +70,8 @@ interface SubsetEntry extends Required<Pick<Candidate, 'representedCount' | 'isS
 }
 
 /**
- * Returns the length of the shortest prefix of `rankedIndexes` that has `wanted` healthy endpoints,
- * or its full length if there is none.
+ * Returns how many entries from the start of `rankedIndexes` are needed to include `requiredCount`
+ * healthy endpoints, or the full length if too few are healthy.
  */
 function findHealthyPrefixLength(
   wanted: number,
@@ -80,8 +87,9 @@ function findHealthyPrefixLength(
 }
 
 /**
- * Partitions the endpoints by failover group and by local or remote zone, because later layers
- * choose between those. Each element is a hash, with the endpoint's index in the lower bits.
+ * Groups the endpoints by failover group and by local or remote zone, so that each group gets its
+ * own subset. Each endpoint is represented by a sort key: its ID hash, with its index in the lower
+ * bits.
  */
 function partitionCandidates(
   candidates: readonly Candidate[],

@@ -55,7 +55,11 @@ export class ClusterIdentity implements ObservedRevision {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** A member has said whose it is. False: not ours. An unknown epoch is accepted. */
+  /**
+   * Records the cluster epoch that a member reported. Returns false if the member belongs to
+   * another cluster or epoch that the client must not switch to. Returns true if it reported no
+   * epoch.
+   */
   observeEpoch(endpoint: string, epoch: ClusterEpoch | undefined, nowMs: number): boolean {
     if (epoch === undefined) return true;
     this.#deps.endpoints.recordEpoch(endpoint, epoch);
@@ -70,9 +74,9 @@ export class ClusterIdentity implements ObservedRevision {
   }
 
   /**
-   * Records that a member of this cluster responded, and marks endpoints in other epochs as
-   * foreign. Those are likely misconfigured, so the client does not switch to them during an
-   * ordinary outage.
+   * Records that a member of this client's cluster responded, and marks endpoints that report
+   * another cluster epoch as foreign. Such endpoints are likely misconfigured, so the client does
+   * not switch to them during an ordinary outage.
    */
   recordContact(nowMs: number): void {
     this.#lastContactAtMs = nowMs;
@@ -116,14 +120,14 @@ function toLogFields(currentEpoch: ClusterEpoch, { endpoint, history }: EpochRep
 }
 
 /**
- * Total time to wait for both members, measured from the first connection. Healthy members respond
- * within milliseconds.
+ * Timeout of the startup check that queries up to two members to verify that the endpoints belong
+ * to one cluster. Measured from the first connection; healthy members respond within milliseconds.
  */
 const CHECK_TIMEOUT_MS = 500;
 const MEMBERS_TO_COMPARE = 2;
 /**
- * After endpoints of two clusters were detected, calls keep failing for this long even if one
- * endpoint stops responding, because its member may only be slow.
+ * Once the configured endpoints are found to belong to two different clusters, calls keep failing
+ * for this long even if one of the endpoints stops responding, because it may only be slow.
  */
 const MISMATCH_RETENTION_MS = 10_000;
 /** Role reported for a member that the responding member has had no recent contact with. */
@@ -143,7 +147,10 @@ interface EndpointCheckDeps {
    * `members` is empty if no member responded.
    */
   readonly onComplete: (error: RollcallError | undefined, members: readonly MemberInfo[]) => void;
-  /** Called when one member's response was not conclusive and another member must be queried. */
+  /**
+   * Called when one member's response does not prove that all endpoints belong to one cluster, so
+   * another member must be queried.
+   */
   readonly onInconclusive: () => void;
 }
 
@@ -162,7 +169,10 @@ export class EndpointClusterCheck {
   #members: readonly MemberInfo[] = [];
   #hasNoMoreEndpoints = false;
   #isDone = false;
-  /** True if another member should be queried immediately. */
+  /**
+   * True if the responses so far do not prove that all endpoints belong to one cluster, so another
+   * member should be queried immediately.
+   */
   isInconclusive = false;
   #cancelTimeout: Cancel | undefined;
   #mismatch: ClusterMismatch | undefined;
@@ -218,8 +228,9 @@ export class EndpointClusterCheck {
   }
 
   /**
-   * True if enough members have responded. An address that the cluster cannot currently reach does
-   * not count, because it may now belong to another cluster.
+   * True if the responses suffice to decide whether all endpoints belong to one cluster: two
+   * members responded, or one member is in contact with every endpoint. An address that it cannot
+   * reach may now belong to another cluster.
    */
   get #isConclusive(): boolean {
     if (this.#epochsByEndpoint.size >= MEMBERS_TO_COMPARE) return true;

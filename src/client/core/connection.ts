@@ -56,8 +56,8 @@ export interface ConnectionOptions extends SessionStreamDeps {
 const CLOSE_TIMEOUT_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
 /**
- * Number of SEQ_GAP rejections after which the session is abandoned, because the client and the
- * cluster disagree on the sequence number.
+ * Number of SEQ_GAP errors (a write's sequence number is ahead of what the cluster expects) after
+ * which the client abandons its session.
  */
 const SEQ_GAP_RETRIES_MAX = 4;
 /**
@@ -85,8 +85,8 @@ export class Connection {
   #state: 'open' | 'closing' | RollcallError = 'open';
   #closePromise: Promise<void> | undefined;
   /**
-   * After a rejection, sending pauses until this time, so that later calls do not overtake the one
-   * being retried.
+   * After a member rejects a call with a retryable error, sending pauses until this time, so that
+   * later calls do not overtake the retry.
    */
   #pausedUntilMs = 0;
   #lastUsedAtMs: number;
@@ -152,8 +152,8 @@ export class Connection {
   }
 
   /**
-   * Sends a call statistics report if a verified member can accept it now. Otherwise returns false
-   * without invoking `buildReport`.
+   * Sends a call statistics report if the stream is established and has no backpressure. Otherwise
+   * returns false without invoking `buildReport`.
    */
   sendCallReport(buildReport: () => Outgoing<wire.CallReport>): boolean {
     const canSendReport = this.#stream.hasReceivedFrame && this.#stream.canSend;
@@ -223,7 +223,6 @@ export class Connection {
     this.#scheduleFlush();
   }
 
-  // ---- Sending requests ----
 
   #flush(): void {
     if (this.endError !== undefined) return;
@@ -297,14 +296,13 @@ export class Connection {
     return messages.length === 0 ? callMessages : [...messages, ...callMessages];
   }
 
-  // ---- Handling responses ----
 
   #onItem({ response, watch, touched, bookmark, live, stale, ended }: wire.StreamItem): void {
     if (response !== undefined) this.#onResponse(response);
     else if (watch?.response !== undefined) this.watches.receive(watch.id, watch.response);
     else if (touched !== undefined) this.sessionManager.onTouchAcked(touched, this.#time.nowMs());
-    // Both `bookmark` and `live` mean that a leader is confirmed and all events up to the revision
-    // were delivered.
+    // Both `bookmark` and `live` messages mean that the member is in contact with the leader and
+    // has delivered all watch events up to the given revision.
     else if (bookmark !== undefined) this.watches.confirm(bookmark);
     else if (live !== undefined) this.watches.confirm(live);
     else if (stale !== undefined) {
@@ -327,8 +325,9 @@ export class Connection {
       const revision = getResponseRevision(response);
       if (revision > this.seen.revision) this.seen.revision = revision;
       const needsWatchOrdering = operation.isAwaited && !operation.isSessionlessWrite;
-      // The response would be delivered out of order with the watches. Resend this operation, which
-      // returns the same result, and all later ones.
+      // If watch events up to this revision have not been delivered yet, the response must not
+      // reach the caller first. Resend this operation (which returns the same result) and all later
+      // ones.
       if (needsWatchOrdering && this.watches.isOvertakenBy(revision))
         this.#outbox.rewindTo(operation);
       else this.#outbox.settle(operation, response);
@@ -382,7 +381,6 @@ export class Connection {
     return backoffDelayMs(REQUEST_BACKOFF, failures, this.#options.random);
   }
 
-  // ---- Failures and session loss ----
 
   #onProtocolError(cause: RollcallError): void {
     const operation = this.#outbox.isolatePoisonOperation();
@@ -485,7 +483,6 @@ export class Connection {
     this.#keepAlive(false);
   }
 
-  // ---- Timers ----
 
   readonly #createTimeoutError = (operation: Operation): RollcallError =>
     operationTimeoutError(
@@ -496,8 +493,8 @@ export class Connection {
   #onTimer(wasProcessPaused: boolean): void {
     if (this.endError !== undefined) return;
     const nowMs = this.#time.nowMs();
-    // Skip expiry after a process pause. The timer fires again immediately, so buffered responses
-    // are read first.
+    // Do not time out calls right after a process pause, because their responses may be buffered
+    // but unread. The timer fires again immediately, after they are read.
     if (!wasProcessPaused) this.#outbox.expire(nowMs, this.#createTimeoutError);
     if (this.hasEnded()) return;
     this.#stream.checkSilence(nowMs, this.#isAwaitingResponse);
@@ -523,8 +520,8 @@ export class Connection {
     const hasWatches = this.watches.size > 0;
     if (hasWatches) this.watches.checkStaleness();
     const needsLiveMember = hasWatches || nowMs >= this.sessionManager.probeDueMs;
-    // A member reports a lost leader only once, possibly when no better member was reachable, so
-    // retry the failover here.
+    // A member reports only once that it has lost the leader. If no other member was reachable at
+    // that moment, the failover failed, so retry it here.
     if (needsLiveMember || this.#isAwaitingResponse) this.#stream.failOverIfLeaderless();
     const isQuiet = nowMs >= this.#stream.activity.probeDueMs && !this.#isAwaitingResponse;
     if (!needsLiveMember || !isQuiet || !this.#stream.isOpen) return;
@@ -556,8 +553,8 @@ export class Connection {
     const { sessionManager } = this;
     const soonestMs = nowMs + SILENCE_CHECK_MS;
     const deadlines = [this.#outbox.nextDueMs(), Math.max(soonestMs, sessionManager.touchDueMs)];
-    // This deadline must be exact: after it, the leader may expire the session and release what it
-    // owns.
+    // The session's next state change must be timed exactly: once the session timeout passes, the
+    // leader may expire the session and release its locks.
     deadlines.push(sessionManager.nextStateChangeMs(nowMs));
     if (nowMs < this.#pausedUntilMs) deadlines.push(this.#pausedUntilMs);
     if (this.#isAwaitingResponse) deadlines.push(soonestMs);

@@ -13,9 +13,10 @@ import { RECONNECT_BACKOFF } from './time.js';
 /** Retry interval for an endpoint that belongs to another cluster. */
 const FOREIGN_RETRY_MS = 30_000;
 /**
- * Maximum expected downtime of a restarting cluster. After this, the client may switch to a cluster
- * that has replaced it. For an endpoint already marked foreign, it waits until all old sessions
- * would have expired.
+ * Maximum expected downtime of a restarting cluster. Once its cluster has been unreachable for this
+ * long, the client may switch to a different cluster found at one of its endpoints. If that
+ * endpoint was already known to belong to another cluster, the client waits for the maximum session
+ * timeout instead.
  */
 const RESTART_MS_MAX = 10_000;
 /**
@@ -102,7 +103,8 @@ export class Endpoints {
   }
 
   /**
-   * Clears all recorded epochs, and makes endpoints that were marked foreign available immediately.
+   * Forgets which cluster epoch each endpoint reported, and ends the backoff of endpoints that were
+   * avoided for belonging to another cluster.
    */
   clearEpochs(): void {
     for (const record of this.#records.values()) {
@@ -113,8 +115,9 @@ export class Endpoints {
   }
 
   /**
-   * Marks endpoints whose epoch differs from `currentEpoch` as foreign. Called when the client's
-   * own cluster has responded. Returns the newly marked endpoints.
+   * Marks endpoints that reported a cluster epoch other than `currentEpoch` as foreign (belonging
+   * to another cluster). Called when the client's own cluster has responded. Returns the newly
+   * marked endpoints.
    */
   markForeign(
     currentEpoch: ClusterEpoch,

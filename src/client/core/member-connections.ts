@@ -36,13 +36,17 @@ const STATUS_TIMEOUT_MS = 2_000;
  */
 const HEDGE_DELAY_MS = 250;
 /**
- * Fraction of the concurrent-dial allowance that is added to the hedging delay. It is small,
- * although hedging doubles the cost of each connection.
+ * Connect timeouts are extended when the process has many connection attempts in progress. This
+ * fraction of the extension is also added to the delay before a second member is dialed in
+ * parallel.
  */
 const HEDGE_ALLOWANCE_FRACTION = 0.1;
 /** Base timeout for establishing a connection. */
 const CONNECT_TIMEOUT_MS = 1_500;
-/** A connection that lasts less than this counts as a flap. */
+/**
+ * A connection that breaks sooner than this counts as flapping. Repeated flapping triggers
+ * reconnect backoff.
+ */
 const STABLE_CONNECTION_MS = 1_000;
 /**
  * Retry interval while the configured endpoints belong to different clusters and a call needs a
@@ -55,19 +59,18 @@ const CLUSTER_MISMATCH_RETRY_MS = 1_000;
  */
 const MEMBER_POLL_INTERVAL_MS = 60_000;
 /**
- * Jitter window for replacing the standby connection. When a member dies, two thirds of all clients
- * need a new standby while the surviving members are still taking over its load. Thousands of
- * clients may also start at once.
+ * Maximum random delay before replacing the standby (spare) connection. It spreads the load when
+ * thousands of clients start at once, or need a new standby because a member died.
  */
 const STANDBY_JITTER_MS = 10_000;
 /**
- * Shorter jitter window for dialing a standby when the active member looks unhealthy, which
- * thousands of clients may notice at once.
+ * Maximum random delay before opening a standby (spare) connection when the active member looks
+ * unhealthy. Thousands of clients may notice that at once.
  */
 const URGENT_STANDBY_JITTER_MS = 1_000;
 /**
- * Maximum number of times that dialing the standby is deferred (about one minute in total). After
- * that it is dialed even if the event loop is lagging.
+ * Maximum number of times that opening the standby (spare) connection is postponed because the
+ * event loop is lagging, about one minute in total.
  */
 const STANDBY_DEFERRALS_MAX = 12;
 
@@ -78,8 +81,8 @@ interface MemberLink {
   firstResponseAtMs: number | undefined;
   isConnected: boolean;
   /**
-   * The member's rejection, which it sends before closing the connection. It is reported instead of
-   * the resulting connection loss.
+   * The authentication error that the member returned before closing the connection. It is reported
+   * instead of the resulting connection loss.
    */
   rejection?: RollcallError;
   /** Reports to the dial counter that this dial has finished, successfully or not. */
@@ -116,7 +119,8 @@ export class MemberConnections {
   /** The check that all endpoints belong to one cluster, while it is running. */
   #clusterCheck: EndpointClusterCheck | undefined;
   /**
-   * Member addresses received during the cluster check. They are applied once the check completes.
+   * Member addresses received while the client is still verifying that its endpoints belong to one
+   * cluster. They are applied once that check completes.
    */
   #pendingAddresses: readonly string[] | undefined;
   #clusterCheckListeners: ((error: RollcallError | undefined) => void)[] = [];
@@ -136,8 +140,8 @@ export class MemberConnections {
   }
 
   /**
-   * Calls the listener once when the cluster check completes, with an error if calls may not be
-   * sent.
+   * Calls the listener once the client has checked that all endpoints belong to one cluster, with
+   * an error if they do not.
    */
   onceClusterVerified(listener: (error: RollcallError | undefined) => void): void {
     this.#clusterCheckListeners.push(listener);
@@ -161,7 +165,8 @@ export class MemberConnections {
   /** Dials the standby connection sooner, because a failover may be needed. */
   expediteStandby(): void {
     const nowMs = this.#options.time.nowMs();
-    // Randomize only once. The minimum of many random delays would be near zero for all clients.
+    // Pick the random delay only once. Picking it on every call and keeping the earliest would make
+    // all clients dial almost immediately.
     if (this.#standbyDueMs > nowMs + URGENT_STANDBY_JITTER_MS)
       this.#scheduleStandby(nowMs, URGENT_STANDBY_JITTER_MS);
     this.#isStandbyUrgent = true;
@@ -400,8 +405,8 @@ export class MemberConnections {
   }
 
   /**
-   * Adopts the cluster epoch and member list after a successful cluster check. Later calls carry
-   * the expected epoch.
+   * Adopts the cluster epoch and member list once all endpoints are verified to belong to one
+   * cluster. Later calls carry that epoch.
    */
   #onClusterVerified(members: readonly MemberInfo[]): void {
     const nowMs = this.#options.time.nowMs();
@@ -429,8 +434,8 @@ export class MemberConnections {
   }
 
   /**
-   * Finds out which cluster a new connection belongs to. The active connection needs no extra RPC
-   * unless the cluster check is running, because its first response carries the epoch.
+   * Finds out which cluster a new connection belongs to. The active connection normally needs no
+   * extra RPC for this, because its first response carries the cluster epoch.
    */
   #identifyMember(link: MemberLink): void {
     const { channel } = link;
@@ -508,8 +513,8 @@ export class MemberConnections {
   }
 
   /**
-   * Dials or schedules the standby connection. A deferrable dial always goes through the timer,
-   * whose lag shows whether the process is overloaded.
+   * Opens or schedules the standby (spare) connection. Unless it is urgent, it is opened from a
+   * timer, so that it can be postponed if a late timer shows that the process is overloaded.
    */
   #ensureStandby(): void {
     const pendingStandby = this.#getPendingStandby();
@@ -541,8 +546,8 @@ export class MemberConnections {
 
   #dialStandby(current: MemberLink, nowMs: number): void {
     this.#standbyDeferrals = 0;
-    // Fetch the member list only now, not at failover: when a member dies, all of its clients fail
-    // over at the same moment.
+    // Refresh the member list while opening the standby connection rather than at failover, when
+    // all clients of a dead member would ask at the same moment.
     if (current.firstResponseAtMs !== undefined) this.#pollMembers(current);
     const choice = this.#options.endpoints.chooseStandby(current.channel.endpoint, nowMs);
     if (choice?.waitMs === 0) this.#standby = this.#dial(choice.endpoint);
@@ -565,9 +570,9 @@ export class MemberConnections {
   }
 
   /**
-   * Adds the members' addresses to the endpoint list. During the cluster check they are only
-   * stored, because the check could otherwise query two members of one cluster and miss an endpoint
-   * of another.
+   * Adds the members' addresses to the endpoint list. This is postponed until the configured
+   * endpoints are verified to belong to one cluster; otherwise that check could query two
+   * discovered members and miss a misconfigured endpoint.
    */
   updateMembers(addresses: readonly string[]): void {
     const { endpoints, learnMembers, time } = this.#options;
@@ -610,8 +615,8 @@ export async function shouldRebalance(
   standbyClients: number,
   random: Random,
 ): Promise<boolean> {
-  // At most half of the clients ever need to move. The rest skip the RPC, since thousands may get
-  // here within seconds.
+  // Rebalancing never needs to move more than half of a member's clients, so a random half skips
+  // the Status RPC. Thousands of clients may run this check within seconds.
   const randomFraction = random.below(RANDOM_RESOLUTION) / RANDOM_RESOLUTION;
   if (randomFraction < 1 / 2) return false;
   const callOptions = { timeoutMs: CLIENT_COUNT_TIMEOUT_MS };

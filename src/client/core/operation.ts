@@ -81,11 +81,9 @@ export class Operation<T = unknown> implements DeadlineEntry {
   isSent = false;
   /** True if the operation was ever sent on any stream, so it may have been applied. */
   wasSent = false;
-  /**
-   * Time at which the operation was last sent. `inFlightAtSend` is the number of operations in
-   * flight at that time.
-   */
+  /** Time at which the operation was last sent. */
   sentAtMs = 0;
+  /** Number of operations that were in flight when this one was last sent. */
   inFlightAtSend = 1;
   /** True if the operation was sent on a stream that ended before the response arrived. */
   wasLost = false;
@@ -323,8 +321,8 @@ export function planGet(
 }
 
 /**
- * Liveness probe that any member serves immediately, regardless of the client's roles. It lists the
- * services after the highest possible name.
+ * A cheap request used as a liveness probe. It lists services after the highest possible name, so
+ * any member returns an empty result immediately, regardless of the client's permissions.
  */
 export const PROBE_REQUEST = {
   services: { consistency: 1, minRevision: 0, limit: 1, after: '\u{10ffff}' },
@@ -469,8 +467,8 @@ export function classifyErrorResponse(detail: wire.ErrorDetail, isWrite: boolean
   const isTransient = detail.retryable || isRetryable(detail.code as ErrorCode);
   if (isTransient || EXTRA_RETRYABLE_CODES.includes(detail.code)) return 'resend';
   const isUnknown = detail.outcome === wire.FailureOutcome.FAILURE_OUTCOME_UNKNOWN;
-  // The outcome of RESULT_DROPPED can never be determined. Any other unknown outcome is resolved by
-  // resending the same sequence number.
+  // Resending a write with the same sequence number resolves an unknown outcome. The exception is
+  // RESULT_DROPPED, where the cluster has discarded the result.
   return isWrite && isUnknown && detail.code === 'ABORTED' ? 'resend' : 'final';
 }
 
@@ -483,8 +481,8 @@ export function wasNotApplied(detail: wire.ErrorDetail): boolean {
 }
 
 /**
- * Returns the revision that a watch response delivers to its consumer, or will deliver before any
- * newer response.
+ * Returns the revision carried by a watch response (events, snapshot, bookmark or live message), or
+ * 0 if it has none.
  */
 export function getWatchRevision(response: wire.WatchResponse): number {
   const { events, snapshot, bookmark, live } = response;

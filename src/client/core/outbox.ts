@@ -1,11 +1,11 @@
 /**
  * Queue of a connection's pending operations, in call order. A write gets its sequence number when
- * it is first sent, and at most one window of sequence numbers is unresolved at a time. After a
+ * it is first sent, and only a limited number of such writes may be unresolved at a time. After a
  * reconnect, all unresolved operations are resent in order with the same numbers. A caller stops
- * waiting at its deadline or on abort, but a numbered write stays queued until its outcome is
- * known.
+ * waiting at its deadline or on abort, but a write with a sequence number stays queued until its
+ * outcome is known.
  *
- * Invariant: head <= cursor, and every operation before head is done.
+ * Invariant: `#head` (the oldest unfinished operation) <= `#cursor` (the next one to send).
  */
 import type * as wire from '../../gen/index.js';
 import { type FailureOutcome, RollcallError } from '../../model/errors.js';
@@ -53,7 +53,10 @@ export class Outbox {
   ackedSeq = 1;
   #queuedBytes = 0;
   #lastWriteSent = 0;
-  /** Number of operations that completed out of order, behind the head, since the last sweep. */
+  /**
+   * Number of operations that completed while an older one was still pending, since completed
+   * operations were last removed from the queue.
+   */
   #completedOutOfOrder = 0;
   /**
    * Number of operations that must still be sent one at a time, to isolate a request that breaks
@@ -226,7 +229,6 @@ export class Outbox {
     return sequencedWrites;
   }
 
-  // ---- Deadlines and completion ----
 
   nextDueMs(): number {
     return this.#deadlines.nextDueMs();
@@ -294,8 +296,8 @@ export class Outbox {
   }
 
   /**
-   * Fails an operation and ensures that it is never resent. Returns false if even the no-op that
-   * skips its sequence number cannot be sent.
+   * Fails an operation and ensures that it is never resent. A write that has a sequence number is
+   * replaced by a no-op with that number. Returns false if the operation already was such a no-op.
    */
   discard(operation: Operation, error: RollcallError): boolean {
     this.giveUp(operation, error);
@@ -312,8 +314,8 @@ export class Outbox {
   }
 
   /**
-   * Fails unnumbered writes that refer to revisions of the previous cluster epoch, because those
-   * could match by accident in the new one.
+   * Fails queued writes that have no sequence number yet and whose conditions refer to revisions of
+   * the previous cluster epoch, because those revisions could match by accident in the new one.
    */
   rejectStaleEpochWrites(error: RollcallError): void {
     for (const operation of this.#getUnfinished())
@@ -322,7 +324,7 @@ export class Outbox {
   }
 
   /**
-   * Fails all writes that were numbered in the lost session, because their outcome can no longer be
+   * Fails all writes that were sent in the lost session, because their outcome can no longer be
    * determined.
    */
   onSessionLost(error: RollcallError): void {
@@ -351,7 +353,6 @@ export class Outbox {
     }
   }
 
-  // ---- Queue maintenance ----
 
   #getUnfinished(): Operation[] {
     return this.#operations.slice(this.#head).filter(isUnfinished);
@@ -428,9 +429,9 @@ export class Outbox {
   }
 
   /**
-   * Removes completed operations behind a head that may be stuck for a long time. Numbered writes
-   * are kept, because they advance `ackedSeq` when the head reaches them; the window limits their
-   * number.
+   * Removes completed operations that are queued after an older operation, which may stay pending
+   * for a long time. Writes with a sequence number are kept, because `ackedSeq` must advance
+   * through them in order; the write window limits their number.
    */
   #sweep(): void {
     this.#completedOutOfOrder = 0;
@@ -562,18 +563,21 @@ export class DeadlineQueue<T extends DeadlineEntry> {
   }
 }
 
-/** Latency up to this value is not attributed to queueing, so it never limits concurrency. */
+/**
+ * Latency up to this value is treated as normal rather than as queueing delay, so it never reduces
+ * the concurrency limit.
+ */
 const LOW_LATENCY_MS = 100;
 /** Number of in-flight calls that is always allowed, because so few do not overload a cluster. */
 const IN_FLIGHT_MIN = 128;
 /**
- * Fraction of a call's timeout that the expected latency may reach. A lower value would needlessly
- * limit the throughput of distant clients.
+ * A call is held back while its expected latency exceeds this fraction of its timeout. A lower
+ * value would needlessly limit the throughput of distant clients.
  */
 const TIMEOUT_FRACTION = 0.5;
 /**
- * Safety factor on the expected latency. Latency varies, so half of the calls with just enough time
- * left would miss their deadline.
+ * Safety factor applied to the expected latency when deciding whether a queued call can still meet
+ * its deadline. Without it, half of the borderline calls would time out.
  */
 const LATENCY_MARGIN = 1.2;
 
@@ -584,19 +588,18 @@ const LATENCY_MARGIN = 1.2;
  * dropped if it would miss its deadline.
  */
 class ConcurrencyLimiter {
-  /**
-   * The most recently measured latency. `#inFlightAtSample` is the number of calls that were in
-   * flight when the last completed call was sent.
-   */
+  /** The most recently measured latency. */
   #latencyMs = 0;
+  /** Number of calls that were in flight when the most recently completed call was sent. */
   #inFlightAtSample = 1;
   #sampledAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * Latency of the latest round trip. `#previousRoundMs` is that of the round before, and
-   * `#roundStartMs` is the start of the current round.
+   * Latency of the latest round trip, sampled once per round trip rather than for every response.
    */
   #roundMs = 0;
+  /** Latency of the round trip before the latest one. */
   #previousRoundMs = 0;
+  /** Time at which the current round-trip measurement started. */
   #roundStartMs = 0;
 
   recordResponse({ sentAtMs, inFlightAtSend }: Operation, nowMs: number): void {

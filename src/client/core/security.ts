@@ -25,7 +25,10 @@ export const plaintextSecurity: SecurityProvider = () => PLAINTEXT;
  * server name, and Node.js 26 refuses to connect with one.
  */
 const PLACEHOLDER_SERVER_NAME = 'member.invalid';
-/** grpc-js keeps only the message of a handshake error, so the message starts with Node's code. */
+/**
+ * Prefix for the message of a certificate host name mismatch. It embeds the Node.js error code,
+ * because grpc-js keeps only the message of a handshake error.
+ */
 export const HOST_MISMATCH = 'ERR_TLS_CERT_ALTNAME_INVALID: ';
 
 /**

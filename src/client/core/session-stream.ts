@@ -14,8 +14,8 @@ import type { MemberConnections } from './member-connections.js';
 import { connectionLostError } from './operation.js';
 
 /**
- * Failover timing for a member without a leader. Most lost leaders are back or replaced within the
- * grace period.
+ * Failover timing for a member that has lost its leader: wait up to `graceMs`, since a leader
+ * usually returns by then, and probe the standby member at most every `intervalMs`.
  */
 const LEADERLESS_FAILOVER = { graceMs: 1_000, intervalMs: 3_000 };
 /**
@@ -268,8 +268,8 @@ export class SessionStream {
     const { channel, clusterEpoch } = openStream;
     if (openStream === this.#openStream) {
       if (error.code === 'PROTOCOL') this.#listener.onProtocolError(error);
-      // A client that was authenticated earlier on this stream reconnects: its token has expired,
-      // and it may have a new one by now.
+      // UNAUTHENTICATED on a stream that worked earlier means that the token has expired. Reconnect
+      // instead of failing, because the client may have a new token by now.
       const isRenewable = error.code === 'UNAUTHENTICATED' && openStream.hasReceivedFrame;
       if (AUTH_ERROR_CODES.has(error.code) && !isRenewable) this.#listener.onAuthFailure(error);
     }
@@ -336,9 +336,9 @@ export const SILENCE_MS_MAX = 450;
 export const SILENCE_CHECK_MS = 75;
 
 /**
- * Accumulates the member's silence; call it about every SILENCE_CHECK_MS. Silence counts only while
- * a response is pending, and by at most one check interval per call. This keeps a client process
- * that was paused for a minute from blaming the member.
+ * Adds to the time for which the member has left a request unanswered. Call it about every
+ * SILENCE_CHECK_MS. Each call adds at most that interval, so that a pause of the client process is
+ * not blamed on the member.
  */
 function countSilence(openStream: OpenStream, nowMs: number, isAwaitingResponse: boolean): void {
   const elapsedMs = Math.min(nowMs - openStream.checkedAtMs, SILENCE_CHECK_MS);
@@ -349,8 +349,8 @@ function countSilence(openStream: OpenStream, nowMs: number, isAwaitingResponse:
 /** How long to stay with an unresponsive member if no other member is known to be healthier. */
 const SILENCE_TIMEOUT_MS = 2_000;
 /**
- * Longer silence timeout that applies soon after a previous timeout, because repeated silence
- * suggests overload rather than a failure.
+ * How long to stay with an unresponsive member if another one timed out recently. It is longer than
+ * the normal timeout, because repeated timeouts suggest overload rather than a failure.
  */
 const REPEATED_SILENCE_TIMEOUT_MS = 4_000;
 const REPEAT_WINDOW_MS = 60_000;
@@ -359,13 +359,16 @@ const REPEAT_WINDOW_MS = 60_000;
  * than general load.
  */
 const SLOWNESS_FACTOR = 3;
-/** How long the typical silence duration is remembered. */
+/**
+ * How long the longest recent response delay is remembered as the baseline for detecting an
+ * unresponsive member.
+ */
 const TYPICAL_SILENCE_TTL_MS = 10_000;
 
 /**
  * Returns true if a member's delay is long enough to justify failing over to one that responded in
- * `otherMs`. If all members are intermittently slow, a failover only restarts the pending requests
- * and soon leads to another.
+ * `standbyLatencyMs`. If all members are intermittently slow, a failover only restarts the pending
+ * requests and soon leads to another.
  */
 function isMuchSlowerThan(delayMs: number, otherMs: number): boolean {
   return delayMs >= SLOWNESS_FACTOR * otherMs;
@@ -375,11 +378,14 @@ function isMuchSlowerThan(delayMs: number, otherMs: number): boolean {
 class SilenceTimeout {
   /** Time at which the silence timeout last expired. */
   lastExpiredAtMs = Number.NEGATIVE_INFINITY;
-  /** The longest recent silence that ended with a response. */
+  /** The longest recent wait for a response that did eventually arrive. */
   #typicalMs = 0;
   #typicalAtMs = Number.NEGATIVE_INFINITY;
 
-  /** Returns the silence timeout to use when it is unknown whether another member would respond. */
+  /**
+   * Returns how long to wait for an unresponsive member when no other member is known to be
+   * healthier.
+   */
   limitMs(nowMs: number): number {
     return nowMs - this.lastExpiredAtMs < REPEAT_WINDOW_MS
       ? REPEATED_SILENCE_TIMEOUT_MS
@@ -387,15 +393,15 @@ class SilenceTimeout {
   }
 
   /**
-   * Returns true if a silence is long compared with both another member's response time (`otherMs`)
-   * and recent silences.
+   * Returns true if the member has been unresponsive for much longer than both the standby member's
+   * response time and its own recent response delays.
    */
   isExceeded(silenceMs: number, otherMs: number, nowMs: number): boolean {
     const typicalMs = nowMs - this.#typicalAtMs < TYPICAL_SILENCE_TTL_MS ? this.#typicalMs : 0;
     return silenceMs >= SILENCE_MS_MAX && isMuchSlowerThan(silenceMs, Math.max(otherMs, typicalMs));
   }
 
-  /** Records the length of a silence that ended with a response. */
+  /** Records how long the member took to respond, as a baseline for normal delays. */
   recordSilence(silenceMs: number, nowMs: number): void {
     const isTypicalExpired = nowMs - this.#typicalAtMs >= TYPICAL_SILENCE_TTL_MS;
     if (silenceMs < this.#typicalMs && !isTypicalExpired) return;

@@ -23,30 +23,33 @@ export interface SessionTiming {
 
 export type LocalSessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST';
 
-/** Maximum number of unacknowledged touches to track. Older ones are dropped. */
+/**
+ * Maximum number of unacknowledged session heartbeats (touches) to track. Older ones are dropped.
+ */
 const PENDING_TOUCHES_MAX = 16;
 
 /**
- * Tracks a session's state by the client's own clock, where ρ is the maximum clock rate error. The
- * session is CONNECTED while touches are acknowledged, and SUSPENDED after min(timeout, grace) * (1
- * - ρ) without an acknowledgement. It is LOST when the cluster reports so or after timeout * (1 -
- * ρ), which is before any leader could have expired it and released its nodes (S13).
+ * Tracks a session's state by the client's own clock. The session is CONNECTED while its heartbeats
+ * (touches) are acknowledged, and SUSPENDED after min(timeout, grace period) without an
+ * acknowledgement. It is LOST when the cluster reports so or after the timeout. Both durations are
+ * shortened by the maximum clock rate error, so that the client gives up before any leader could
+ * have expired the session and released its nodes (S13).
  *
- * Invariant: every deadline counts from when the last acknowledged touch was sent, never from when
- * the acknowledgement arrived.
+ * Invariant: every deadline counts from when the last acknowledged heartbeat was sent, never from
+ * when the acknowledgement arrived.
  *
  * A request to open a session may wait for a leader for longer than the timeout. That session is
  * alive, but the clock would immediately declare it lost, along with its first writes. A session is
- * therefore not usable, and cannot expire locally, until a touch has been acknowledged in time.
+ * therefore not usable, and cannot expire locally, until a heartbeat has been acknowledged in time.
  */
 export class SessionStateTracker {
   readonly timing: SessionTiming;
   state: LocalSessionState = 'SUSPENDED';
-  /** Send time of the most recent acknowledged touch. */
+  /** Send time of the most recent acknowledged heartbeat (touch). */
   lastAckedTouchAtMs: number;
   /**
-   * True once writes may be sent in the session. Until then it owns nothing. It never reverts to
-   * false.
+   * True once a heartbeat has been acknowledged quickly enough for writes to be sent in the
+   * session. It never reverts to false.
    */
   isUsable: boolean;
   #lastTouchAtMs: number;
@@ -76,8 +79,8 @@ export class SessionStateTracker {
   }
 
   /**
-   * Time at which an unacknowledged touch suggests a hung member. It is early enough to attach to
-   * another member before the session expires.
+   * Time at which to probe the member if a heartbeat is still unacknowledged. It is early enough to
+   * move to another member before the session expires.
    */
   get probeDueMs(): number {
     const [touch] = this.#pendingTouches;
@@ -86,7 +89,7 @@ export class SessionStateTracker {
       : touch.sentAtMs + this.touchIntervalMs / 2;
   }
 
-  /** Records that a touch is being sent and returns its number. */
+  /** Records that a heartbeat (touch) is being sent and returns its sequence number. */
   sendTouch(nowMs: number): number {
     this.#touchCount++;
     this.#lastTouchAtMs = nowMs;
@@ -103,8 +106,9 @@ export class SessionStateTracker {
   }
 
   /**
-   * Records a successful attach. It is a log entry, so it counts as an acknowledged touch. Pending
-   * touches from the previous attachment are discarded.
+   * Records that the session was attached to a connection. The attach goes through the Raft log, so
+   * it counts as an acknowledged heartbeat. Heartbeats still pending on the previous connection are
+   * discarded.
    */
   onAttached(sentAtMs: number, nowMs: number): void {
     this.#pendingTouches = [];
@@ -145,14 +149,14 @@ export class SessionStateTracker {
   }
 
   /**
-   * Records an acknowledgement. One that arrives after a process pause may be too old to make the
-   * session CONNECTED.
+   * Records a heartbeat acknowledgement. After a process pause, the heartbeat may be too old to
+   * make the session CONNECTED again.
    */
   #recordAck(sentAtMs: number, nowMs: number): void {
     if (this.state === 'LOST') return;
     this.lastAckedTouchAtMs = Math.max(this.lastAckedTouchAtMs, sentAtMs);
-    // Require half of the timeout to remain, because the next touch may take as long as this one
-    // did.
+    // The session becomes usable only if half of its timeout remains, because the next heartbeat's
+    // round trip may take as long as this one did.
     this.isUsable ||= nowMs - this.lastAckedTouchAtMs < this.timing.timeoutMs / 2;
     if (this.isUsable && nowMs < this.#suspendAtMs) this.state = 'CONNECTED';
   }
@@ -162,8 +166,8 @@ export interface SessionConfig {
   readonly timeoutMs: number;
   readonly graceMs: number;
   /**
-   * If true, the session is opened by the first write. It owns no nodes, so it is lost only when
-   * the cluster reports so.
+   * If true, the session is opened only on the first write. Such a session owns no ephemeral nodes,
+   * so the client never expires it by its own clock.
    */
   readonly isLazy: boolean;
   /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
@@ -181,7 +185,9 @@ interface UnconfirmedSession {
 }
 
 const SECRET_BYTES = 16;
-/** Maximum number of abandoned attach requests that may still take effect late. */
+/**
+ * Cap on the count of unanswered session handshakes, each of which a member may still process late.
+ */
 const UNANSWERED_HANDSHAKES_MAX = 16;
 
 /**
@@ -311,7 +317,7 @@ export class SessionManager {
     this.#attachState = 'detached';
   }
 
-  /** Returns the number of the touch to send if one is due, otherwise 0. */
+  /** Returns the sequence number of the heartbeat (touch) to send if one is due, otherwise 0. */
   takeTouch(nowMs: number): number {
     if (this.#tracker === undefined || !this.isAttached) return 0;
     return nowMs >= this.#tracker.touchDueMs ? this.#tracker.sendTouch(nowMs) : 0;
@@ -335,7 +341,7 @@ export class SessionManager {
     return (this.isAttached ? this.#tracker?.touchDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Time at which the member must be probed because a touch is still unacknowledged. */
+  /** Time at which the member must be probed because a heartbeat is still unacknowledged. */
   get probeDueMs(): number {
     return (this.isAttached ? this.#tracker?.probeDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
@@ -346,9 +352,9 @@ export class SessionManager {
   }
 
   /**
-   * Handles a takeover of the session by another attachment. Returns true if the client should
-   * reattach, because the cause may be its own late handshake. Returns false if another process is
-   * using the session.
+   * Handles a MOVED notice, which means that another connection attached to this session. Returns
+   * true if the client should reattach, because the cause may be one of its own delayed handshakes.
+   * Returns false if another process is using the session.
    */
   onMoved(nowMs: number): boolean {
     if (this.#unansweredHandshakes > 0) {
@@ -405,8 +411,8 @@ export class UnconfirmedSessions {
   readonly #configs: SessionConfig[] = [];
 
   /**
-   * Returns the options for the next open attempt. It takes over a matching unconfirmed session, if
-   * any, so that no other attempt uses it.
+   * Returns the config for the next attempt to open a session. If an earlier attempt with the same
+   * timeouts got no response, its secret is reused and removed from the list.
    */
   takeConfig(timeoutMs: number, graceMs: number): SessionConfig {
     const hasSameTimeouts = (candidate: SessionConfig) =>
@@ -416,7 +422,10 @@ export class UnconfirmedSessions {
     return previousConfig ?? { timeoutMs, graceMs, isLazy: false };
   }
 
-  /** Remembers a session if it is still unconfirmed. Called after its connection is closed. */
+  /**
+   * Remembers a session whose open request got no response, so that a retry can reuse its secret.
+   * Called after its connection is closed.
+   */
   remember({ config, unconfirmed }: SessionManager): void {
     if (unconfirmed === undefined) return;
     this.#configs.push({ ...config, previousAttempt: unconfirmed });

@@ -15,9 +15,9 @@ import { runOutsideContext } from './context.js';
 export const LATE_MS = 20;
 
 /**
- * A timer that fires at the earliest time requested since it last fired. The callback's
- * `wasProcessPaused` means that input received during a pause is still unread, because timers run
- * before I/O; a timer set for now fires after that input. `lateMs` is how late the timer fired.
+ * A timer that fires at the earliest time requested since it last fired. The callback receives
+ * `lateMs`, how late the timer fired, and `wasProcessPaused`. After a pause, network input may
+ * still be unread, because Node.js runs timers before I/O; rearm the timer to run after that input.
  */
 export class DeadlineTimer {
   readonly #time: Time;

@@ -289,8 +289,8 @@ export class TreeCalls implements api.Tree {
 }
 
 /**
- * Rejects an async transaction callback, because operations that it added after an `requestSoon` would be
- * silently dropped.
+ * Throws if the transaction callback returned a promise, because operations that an async callback
+ * added later would be silently dropped.
  */
 function checkNotAsync(buildResult: unknown): void {
   const isPromise = buildResult instanceof Promise;

@@ -177,8 +177,8 @@ class RetryingUnaryCall<Request, Response> {
         if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
           this.#lastRejection = error;
         if (this.#isDeadlineExceeded) {
-          // The member may have had only the last moments of the deadline, so probe it instead of
-          // abandoning it.
+          // The caller's deadline may have left this member very little time, so the timeout does
+          // not prove that it is hung. Probe it instead of abandoning it.
           clientState.probe(channel);
           throw error;
         }

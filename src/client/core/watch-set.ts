@@ -42,14 +42,17 @@ export class WatchSet implements WatchConnection {
   readonly #options: WatchSetOptions;
   readonly #pending = new Set<TreeWatch>();
   /**
-   * Watches that are backing off after a temporary rejection. A watch that resumes from a revision
-   * may have pending events that no response may overtake (contract W10). It is therefore restarted
-   * ahead of the next calls, and a response that overtakes it anyway is requested again. This
-   * happens only once, so that a member that accepts calls but keeps rejecting the watch cannot
-   * block them.
+   * Watches that are backing off after a temporary rejection. A call's response must not be
+   * delivered before older events of a watch (guarantee W10). Such a watch is therefore restarted
+   * before the next calls are sent, and a response that still arrives ahead of its events is
+   * requested again. That happens only once, so that a member that keeps rejecting the watch cannot
+   * block all calls.
    */
   readonly #backingOff = new Map<TreeWatch, { cancel: Cancel; mustPrecedeCalls: boolean }>();
-  /** Number of times that a response has overtaken each watch on this stream. */
+  /**
+   * For each watch, the number of times on this stream that a call's response arrived ahead of the
+   * watch's older events.
+   */
   readonly #overtakeCounts = new Map<TreeWatch, number>();
   readonly #running = new Map<number, TreeWatch>();
   readonly #ids = new Map<TreeWatch, number>();
@@ -60,13 +63,13 @@ export class WatchSet implements WatchConnection {
    */
   readonly #unconfirmedIds = new Set<number>();
   /**
-   * True if an unconfirmed watch may stay silent for a long time and no later request has been sent
-   * to confirm it.
+   * True if another request must be sent so that its response confirms that the member received a
+   * new watch. A watch without an initial snapshot gets no response of its own.
    */
   #needsBarrier = false;
   /**
-   * IDs of requests sent after unconfirmed watches. A response to one proves that the member has
-   * processed all earlier requests.
+   * IDs of requests that were sent after new watches. A response to one of them proves that the
+   * member has started those watches.
    */
   readonly #barrierIds = new Set<number>();
   /** The error that permanently ended all watches, if any. */
@@ -137,8 +140,8 @@ export class WatchSet implements WatchConnection {
   }
 
   /**
-   * Returns the calls to send after new watches. If a watch needs a later response to confirm that
-   * it started and there are no calls, adds a probe read.
+   * Returns the calls to send after new watches. If there are no calls, adds a cheap read when
+   * needed, so that its response confirms that the member has started the watches.
    */
   withBarrier(calls: OperationMessage[], takeId: () => number): OperationMessage[] {
     if (!this.#needsBarrier) return calls;
@@ -164,7 +167,8 @@ export class WatchSet implements WatchConnection {
     this.#unconfirmedIds.delete(id);
     const watch = this.#running.get(id);
     if (watch === undefined) return;
-    // The member has accepted the watch, so reset its overtake count.
+    // The member has accepted the watch, so reset the count of responses that arrived ahead of its
+    // events.
     if (this.#overtakeCounts.size > 0) this.#overtakeCounts.delete(watch);
     watch.receive(response);
   }
@@ -189,7 +193,8 @@ export class WatchSet implements WatchConnection {
     const { time, random, activity } = this.#options;
     const backoffMs = backoffDelayMs(REQUEST_BACKOFF, BACKOFF_ATTEMPTS, random);
     const cancel = time.after(backoffMs, () => this.#retryNow(watch));
-    // Any other rejection affects calls as well as this watch.
+    // DENIED is specific to this watch. Any other error code, such as OVERLOADED, affects ordinary
+    // calls too.
     const affectsAllRequests = code !== 'DENIED';
     this.#backingOff.set(watch, {
       cancel,
@@ -218,8 +223,8 @@ export class WatchSet implements WatchConnection {
   }
 
   /**
-   * Returns true if a response at `revision` would overtake the pending events of a backed-off
-   * watch and must be requested again.
+   * Returns true if a call's response at `revision` must be requested again, because a watch that
+   * is backing off has not yet received the events up to that revision.
    */
   isOvertakenBy(revision: number): boolean {
     if (this.#backingOff.size === 0) return false;
@@ -253,8 +258,8 @@ export class WatchSet implements WatchConnection {
   confirm(revision: number): void {
     this.#recordRevision(revision, true);
     for (const [id, watch] of [...this.#running]) {
-      // Skip unconfirmed watches. The bookmark may have been sent before the member knew of the
-      // watch, and would skip its events.
+      // Skip watches that the member is not yet known to have started. The bookmark may predate
+      // such a watch, and advancing the watch to that revision would lose events.
       if (!this.#unconfirmedIds.has(id)) watch.confirm(revision);
     }
   }

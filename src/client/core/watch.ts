@@ -402,7 +402,8 @@ export class WatchAssembler {
   }
 
   /**
-   * True if the next start resumes after a known revision instead of from a snapshot or from now.
+   * True if the watch, when restarted, can resume after a known revision. Otherwise it starts from
+   * a snapshot or from the current revision.
    */
   get isResumable(): boolean {
     return !this.#needsSnapshot && (this.#revision > 0 || this.#options.from !== 'now');
@@ -443,7 +444,10 @@ export class WatchAssembler {
     return [];
   }
 
-  /** Handles a bookmark: all events up to `revision` were sent and a leader is confirmed. */
+  /**
+   * Handles a bookmark, by which the member confirms that it is in contact with the leader and has
+   * sent all events up to `revision`.
+   */
   confirm(revision: api.RevisionNumber): api.WatchEvent[] {
     const snapshotEvents = this.#emitSnapshotIfCaughtUp(revision);
     if (this.#needsSnapshot || this.#pendingSnapshot !== undefined) return snapshotEvents;
@@ -460,8 +464,8 @@ export class WatchAssembler {
   }
 
   /**
-   * Reassembles the events of a revision from several messages, so that they are delivered together
-   * (contract 7).
+   * Reassembles the events of a revision from several messages, because watches guarantee that they
+   * are delivered together (contract 7).
    */
   #reassemble(events: wire.Events): api.WatchEvent[] {
     if (events.more) {
@@ -517,8 +521,8 @@ export class WatchAssembler {
   }
 
   /**
-   * Emits the completed snapshot, but only once a lagging member has caught up to the last
-   * delivered revision.
+   * Emits a fully received snapshot, unless it is older than the last revision delivered to the
+   * consumer. In that case it is held until the lagging member catches up.
    */
   #emitSnapshotIfCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
     const pending = this.#pendingSnapshot;

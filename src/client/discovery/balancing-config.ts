@@ -1,5 +1,5 @@
 /**
- * Resolves the load-balancing configuration of a discovery view: options in code take precedence
+ * Resolves a client's load-balancing configuration for one service: options in code take precedence
  * over service settings, which take precedence over defaults. An invalid option throws an error
  * that names it. An invalid service setting is ignored.
  */
@@ -91,7 +91,6 @@ export function resolveBalancingConfig(
   };
 }
 
-// ---- Validation of options ----
 
 function checkGroup(name: string, table: Ranges, options: object | false | undefined): void {
   if (options === undefined || options === false) return;
@@ -119,7 +118,6 @@ function isValidFailover(failover: BalancingOptions['failover']): boolean {
   return isList && failover.every((role) => typeof role === 'string');
 }
 
-// ---- Fallback to service settings and defaults ----
 
 type SettingsFields = ServiceSettingsView['fields'];
 
@@ -171,7 +169,7 @@ function resolveFailover(
   if (failover !== undefined) return failover === false ? undefined : failover;
   const text = fields.failover ?? '';
   if (text === '' || text === OFF) return undefined;
-  // Service settings store this mode as `place`.
+  // In service settings, the `oldest` failover mode is stored under the name `place`.
   if (text === 'place') return 'oldest';
   return text
     .split(',')

@@ -1,8 +1,8 @@
 /**
- * The load balancer of one discovery view, which picks an instance for each call. `route` selects
- * the endpoints that match the pick's filter, candidate selection (subset, failover groups, health,
- * zones) narrows them, and the policy picks one. Pickers are rebuilt lazily after a change, so most
- * picks run only the policy.
+ * The client-side load balancer for one service, which picks an instance for each call. `route`
+ * selects the endpoints that match the call's filter, candidate selection (subset, failover groups,
+ * health, zones) narrows them, and the policy picks one. Pickers are rebuilt lazily after a change,
+ * so most picks run only the policy.
  */
 import { matchesFilter } from '../../catalog/filter.js';
 import { isRoutable, route } from '../../catalog/routing.js';
@@ -37,12 +37,15 @@ export interface LoadBalancerDeps {
   readonly service: string;
   readonly time: Time;
   readonly random: Random;
-  /** Returns this client's subsetting seed, from 0 to 2 ** 32. */
+  /**
+   * Returns the random seed, from 0 to 2 ** 32, that determines which subset of instances this
+   * client calls.
+   */
   getSubsetSeed(): number;
   onHealthEvent(event: api.HealthEvent): void;
   /**
-   * Called on an instance's first call since the last report. Further calls accumulate in `times`
-   * until the reporter clears it.
+   * Registers an instance for the next call statistics report. Called on its first call since the
+   * last report; later calls accumulate in the entry's `times` histogram.
    */
   trackCalls(entry: Omit<CallStatsEntry, 'service'>): void;
   /** Called when a call to the new version of a traffic split fails. */
@@ -92,7 +95,10 @@ export class LoadBalancer {
   readonly #deps: LoadBalancerDeps;
   readonly #candidates = new CandidateList();
   readonly #health: HealthTracker;
-  /** Reference counts of the instance IDs passed to `avoid`. */
+  /**
+   * IDs of the instances excluded through `Discovery.avoid`, each with its number of active
+   * handles.
+   */
   readonly #avoided = new Map<string, number>();
   readonly #budget: RetryBudget;
   readonly #timer: DeadlineTimer;
@@ -141,7 +147,7 @@ export class LoadBalancer {
     };
   }
 
-  /** Sets all instances of the view, in registration order. */
+  /** Replaces the service's instance list, which must be in registration order. */
   setInstances(instances: readonly Instance[]): void {
     const routable = instances.filter(isRoutable);
     this.#candidates.replace(routable);
@@ -176,8 +182,8 @@ export class LoadBalancer {
   }
 
   /**
-   * Picks from a new subset of the remaining instances, for a call that excludes the whole subset
-   * and its standbys.
+   * Picks from a newly computed subset of the remaining instances. Used when a call excludes every
+   * instance in this client's usual subset, including the spares.
    */
   #pickOutsideSubset(options: api.PickOptions, isNew: boolean): WeightedEndpoint | undefined {
     const { exclude = [] } = options;
@@ -196,8 +202,8 @@ export class LoadBalancer {
   }
 
   /**
-   * True if the new version gets 100% of the traffic. Until then, the old version determines the
-   * service's reported status.
+   * True if a traffic split sends 100% of the traffic to the new version. Otherwise the panic mode
+   * and failover tier reported for the service are those of the old version.
    */
   get #isFullyOnNewVersion(): boolean {
     return this.#config.split?.weight === 100;
@@ -390,7 +396,10 @@ export class LoadBalancer {
     return selectForNewVersion(narrow(sides.new), narrow(sides.old), this.#config);
   }
 
-  /** Returns the subset instances of every version that currently receives traffic. */
+  /**
+   * Returns the instances in this client's subset, for each version of a traffic split that
+   * currently receives traffic.
+   */
   #getSubsetInstances(): readonly Instance[] {
     const { weight = 0 } = this.#config.split ?? {};
     const oldInstances = weight < 100 ? this.#getPickerSet(NO_PICK_OPTIONS, false).instances : [];
@@ -434,7 +443,10 @@ export class LoadBalancer {
   }
 }
 
-/** Returns the candidates of `instances`, which must be a subsequence of the instances of `all`. */
+/**
+ * Returns the entries of `allCandidates` that belong to `instances`. Both lists must be in the same
+ * order.
+ */
 function filterCandidates(
   instances: readonly Instance[],
   allCandidates: readonly Candidate[],
@@ -512,7 +524,7 @@ export class CountedPick implements api.PickHandle {
 type Listener = (call: api.CallEvent) => void;
 
 /**
- * The `watchCalls` listeners of a view. They are notified of each completed attempt and each
+ * The `watchCalls` listeners for one service. They are notified of each completed attempt and each
  * attempt that found no instance. Invariant: without listeners, a call allocates nothing here.
  */
 class CallListeners {
@@ -556,9 +568,9 @@ class CallListeners {
 }
 
 /**
- * The instances that a view can pick from, each with its load and health. Invariant: unchanged
- * entries keep their object identity and position, so that one change among 20,000 instances is
- * cheap. A list that has been returned is never mutated.
+ * The instances that the load balancer can pick from, each with its load and health. Invariant:
+ * unchanged entries keep their object identity and position, so that one change among 20,000
+ * instances is cheap. A list that has been returned is never mutated.
  */
 class CandidateList {
   readonly loads = new LoadTracker();

@@ -48,9 +48,7 @@ export interface CallStatsReporterDeps {
 export class CallStatsReporter {
   readonly #deps: CallStatsReporterDeps;
   readonly #timer: DeadlineTimer;
-  /**
-   * Unreported entries. Each has at least one call, except one whose first call is being recorded.
-   */
+  /** Per-instance call statistics that have not been reported yet. */
   #pending: readonly CallStatsEntry[] = [];
   #newEntries: CallStatsEntry[] = [];
   readonly #earlyReportLimiter = new RateLimiter(CALL_REPORT_MS, EARLY_CALL_REPORT_BURST);
@@ -62,8 +60,8 @@ export class CallStatsReporter {
   }
 
   /**
-   * Tracks an instance's statistics for the next report. Called just before its first call since
-   * the last report is recorded.
+   * Registers an instance's statistics for the next report. Called once per instance and reporting
+   * period, just before its first call is recorded.
    */
   track(entry: CallStatsEntry): void {
     if (this.#newEntries.length === 0) this.#timer.fireBy(this.#deps.time.nowMs() + CALL_REPORT_MS);
@@ -108,8 +106,8 @@ export class CallStatsReporter {
 }
 
 /**
- * Fraction of an overfull report that is used for per-instance rows. The rest is for per-service
- * totals.
+ * If the statistics do not all fit in one report, per-instance rows may use this fraction of it.
+ * The rest is reserved for per-service totals.
  */
 const INSTANCE_ROWS_FRACTION = 3 / 4;
 

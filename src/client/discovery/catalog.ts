@@ -47,8 +47,8 @@ export function planRegister(
 }
 
 /**
- * Plans an instance update. The result's `drainWaitMs` is how long clients need to be notified that
- * the instance is draining, or 0 if it is not draining.
+ * Builds the request that updates a registered instance. The result's `drainWaitMs` is how long it
+ * takes to notify all clients that the instance is draining, or 0 if it is not draining.
  */
 export function planUpdate(spec: InstanceSpec, incarnation: number) {
   const body = { updateInstance: { instance: toRegisterRequest(spec), incarnation } };
@@ -190,8 +190,8 @@ export function streamInstanceEvents(
 }
 
 /**
- * Converts a watch event to instance events. After a gap, emits the differences and then the full
- * list, all flagged as a resync.
+ * Converts a node watch event to instance events. If events were missed, emits the differences from
+ * the previous list and then the full list, all with `resync` set.
  */
 export function toInstanceEvents(
   view: ServiceView,

@@ -48,7 +48,7 @@ export class ServiceDiscovery implements api.Discovery {
   readonly #healthListeners = new Set<(event: api.HealthEvent) => void>();
   /**
    * True if the instance list has changed since it was passed to the load balancer. The update is
-   * lazy, because many views are watched but never picked from.
+   * lazy, because many applications watch a service without ever picking an instance.
    */
   #isBalancerOutdated = false;
 
@@ -264,8 +264,8 @@ function describeNoInstance({ instances: knownInstances, state }: api.InstanceSe
       ? 'no instances are known, and the list is stale (no recent leader confirmation)'
       : 'no instances are registered';
   const states = new Set(knownInstances.map(({ state }) => state));
-  // If an instance is UP, the pick's own options excluded everything, so the states are not worth
-  // listing.
+  // List the instance states only if none is UP. Otherwise the cause is the caller's pick options
+  // (tags, role or exclusions), not the states.
   const statesSuffix = knownInstances.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
   return `none of the ${knownInstances.length} known instances is usable${statesSuffix}`;
 }
@@ -276,19 +276,19 @@ function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
 }
 
 /**
- * Returns true if waiting is pointless, because the view is closed or is blocked until the access
- * rules change.
+ * Returns true if waiting for instances is pointless, because the `Discovery` is closed or the
+ * client lacks permission to read the service.
  */
 function isWaitFutile({ state, error }: api.InstanceSet): boolean {
   return state === 'CLOSED' || error !== undefined;
 }
 
-/** Number of open views of one service above which a leak is likely. */
+/** Number of open `Discovery` objects for one service above which a leak is likely. */
 const VIEWS_EXPECTED_MAX = 100;
 
 /**
- * Tracks a client's open discovery views to detect leaks. Creating a view per request shows up only
- * as memory use and extra work on each change, so this warns once, with the call site.
+ * Tracks a client's open `Discovery` objects to detect leaks, such as creating one per request. A
+ * leak would otherwise show only as memory and CPU use, so this warns once, with the call site.
  */
 export class OpenViewTracker {
   readonly #warn: WarningEmitter;
@@ -301,8 +301,8 @@ export class OpenViewTracker {
   }
 
   /**
-   * Adds a view. `sdkFunction` is the SDK function that the application called, used to find the
-   * call site.
+   * Tracks a newly opened `Discovery`. `sdkFunction` is the SDK function that the application
+   * called, used to find the call site for the leak warning.
    */
   add(view: api.Discovery, sdkFunction: (...args: never) => unknown): void {
     this.#views.add(view);

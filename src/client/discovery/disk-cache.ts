@@ -1,7 +1,7 @@
 /**
- * Disk cache for the last known instance list of each discovery view. Invariants: one write runs at
- * a time; each service is written at most every few seconds; a newer file is never overwritten by
- * an older list; callers never wait for the disk; and disk errors are only logged.
+ * Disk cache for the last known instance list of each discovered service. Invariants: one write
+ * runs at a time; each service is written at most every few seconds; a newer file is never
+ * overwritten by an older list; callers never wait for the disk; and disk errors are only logged.
  */
 import { createHash } from 'node:crypto';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -469,7 +469,10 @@ function encodeLine(instance: Instance): string {
   return `${data}\t${JSON.stringify({ ...nodeMetadata, suspect, restored })}\n`;
 }
 
-/** The file format stores the actor under the key `who`. */
+/**
+ * Encodes an operator override for the cache file, whose format stores the actor under the key
+ * `who`.
+ */
 function encodeOverride({ action, actor, reason, until, revision }: Override): JsonObject {
   return { action, who: actor, reason, until, revision };
 }
@@ -532,13 +535,16 @@ export interface InstanceListCache {
 }
 
 /**
- * Handle for one view's entry in the disk cache. Its methods never throw, reject or block; errors
- * are logged.
+ * Handle for one service's instance list in the disk cache. Its methods never throw, reject or
+ * block; errors are logged.
  */
 export interface CacheHandle {
   load(): Promise<CachedInstanceList | undefined>;
   /** Marks the list as changed. It is written within a few seconds. */
   markDirty(): void;
-  /** Captures the list for a final write, because the view is closing. */
+  /**
+   * Schedules a final write of the instance list. Called when the client stops watching the
+   * service.
+   */
   end(): void;
 }

@@ -76,7 +76,8 @@ class RetryingCall<T> {
     this.#fn = fn;
     this.#options = options;
     this.#exclude = [...(options.exclude ?? [])];
-    // Create the deadline last, because only `run` releases it and nothing may throw in between.
+    // Create the deadline last. Its timer is released only by `run`, so it would leak if the
+    // constructor threw afterwards.
     this.#deadline = new CallDeadline(deps.time, options);
   }
 
@@ -169,8 +170,8 @@ class RetryingCall<T> {
   }
 
   /**
-   * Picks an instance for an attempt. `repeated` is false after a refused connection, which added
-   * no load and so does not use the retry budget.
+   * Picks an instance for an attempt. A `repeated` attempt is charged to the retry budget. Retries
+   * after a refused connection are not, because the failed attempt added no load.
    */
   #acquire(attempt: number, repeated = false): PickHandle {
     this.#deadline.signal.throwIfAborted();
@@ -180,7 +181,10 @@ class RetryingCall<T> {
   }
 }
 
-/** Ends the pick even if `classify`, which runs the application's predicate, throws. */
+/**
+ * Reports a call's result to the load balancer. The call stops counting as in flight even if
+ * `classify`, which runs the application's predicate, throws.
+ */
 function reportResult(pickHandle: PickHandle, classify: () => CallResult): CallResult {
   try {
     const result = classify();

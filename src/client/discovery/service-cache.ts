@@ -40,13 +40,14 @@ export interface ServiceCacheListener {
 }
 
 /**
- * Maximum age of a disk-cached list that may override a restored backup. Instances in an older list
- * may have been replaced long ago.
+ * After the cluster is restored from a backup, the client prefers its own earlier instance list for
+ * a while. A list from the disk cache qualifies only up to this age, because its instances may
+ * since have been replaced.
  */
 const DISK_CACHE_MAX_AGE_MS = 600_000;
 /**
- * Time for live servers to re-register with a replacement cluster. Only after it does the cache ask
- * the quorum to confirm an empty list.
+ * After the client switches to a replacement cluster, time allowed for live servers to re-register.
+ * Only then is an empty instance list confirmed with a quorum read.
  */
 const REREGISTER_GRACE_MS = 3_000;
 
@@ -196,8 +197,8 @@ export class ServiceCache {
   }
 
   /**
-   * Handles a snapshot. If it empties a non-empty list, the empty list is not published until a
-   * quorum read confirms it.
+   * Handles a watch snapshot. If it has no instances but the previous list had some, the previous
+   * list stays published until a quorum read confirms that the service is empty.
    */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
     const { clusterEpoch } = this.#sourceList;
@@ -218,9 +219,9 @@ export class ServiceCache {
   }
 
   /**
-   * Returns true if the cluster was recently restored from a backup or from a lagging member, so
-   * that the pre-restore list takes precedence for a while. `previousEpoch` is the cluster epoch of
-   * the published list.
+   * Detects that the cluster was recently restored from a backup or from a lagging member. Returns
+   * true while the client's earlier instance list takes precedence over the restored data.
+   * `previousEpoch` is the cluster epoch of the published list.
    */
   #detectRestore(previousEpoch: string | undefined): boolean {
     const isSameEpoch = isCompatibleEpoch(previousEpoch, this.#view.clusterEpoch);
@@ -244,8 +245,8 @@ export class ServiceCache {
   }
 
   /**
-   * The watch's revision if it reports no instances while the published list has some; otherwise
-   * undefined. Those stay published until the empty list is confirmed.
+   * The revision at which the watch reported no instances, while the client still publishes its
+   * previous non-empty list pending a quorum read. Otherwise undefined.
    */
   get #emptiedAtRevision(): api.RevisionNumber | undefined {
     const isEmpty = this.#view.instances.length === 0;
@@ -253,8 +254,8 @@ export class ServiceCache {
   }
 
   /**
-   * Returns true if the member is behind the disk-cached list, typically because it has just
-   * started.
+   * Returns true if the watch has not yet reached the revision of the disk-cached instance list,
+   * typically because the member has just started.
    */
   #isBehind({ revision, clusterEpoch }: CachedInstanceList): boolean {
     return (
@@ -309,8 +310,9 @@ export class ServiceCache {
   }
 
   /**
-   * Handles the result of the confirming quorum read. It applies only while the list is still
-   * empty, because the watch has newer data otherwise.
+   * Handles the result of the quorum read that checks whether the service really has no instances.
+   * The result is ignored if the watch has reported instances in the meantime. Returns false to
+   * read again.
    */
   #onRead(list: api.InstanceList): boolean {
     if (this.#cacheState.isClosed || !this.#isEmpty) return true;
@@ -406,22 +408,22 @@ export type CacheSource =
   /** No data has been loaded yet, from either a member or the disk cache. */
   | { readonly type: 'none' }
   /**
-   * The disk cache. It is used until a member has caught up with it or confirms a leader, because a
-   * member that has just started may be behind.
+   * The instance list comes from the disk cache. It is used until a member reaches its revision or
+   * is in contact with a leader, because a member that has just started may be behind.
    */
   | { readonly type: 'saved'; readonly cachedList: CachedInstanceList }
-  /** The live watch on a member. */
+  /** The instance list comes from the live watch on a member. */
   | { readonly type: 'view' }
   /**
-   * The watch has reported an empty list since this revision. The previous list stays published
-   * until a quorum read confirms that.
+   * The watch has reported no instances since revision `emptiedAt`. The previous list stays
+   * published until a quorum read confirms that the service is empty.
    */
   | { readonly type: 'unconfirmed'; readonly emptiedAt: RevisionNumber }
   /** A linearizable read has confirmed that the service has no instances. */
   | { readonly type: 'confirmed' }
   /**
-   * The cluster was restored from a backup. The pre-restore list corrects the watch's data for a
-   * while.
+   * The cluster was restored from a backup, so the instance list that the client had before the
+   * restore is merged with the watch's data for a while.
    */
   | { readonly type: 'restored'; readonly preRestoreList: PreRestoreList };
 
@@ -441,8 +443,8 @@ export type CacheEvent =
    */
   | { readonly type: 'saved'; readonly cachedList: CachedInstanceList; readonly isBehind: boolean }
   /**
-   * The watch becomes the source. `emptiedAt` is the revision at which it reported all published
-   * instances gone, if it did.
+   * Switches the source of the instance list to the watch. `emptiedAt` is set if the watch reports
+   * no instances while some are still published, and gives that revision.
    */
   | { readonly type: 'watched'; readonly emptiedAt: RevisionNumber | undefined }
   /** The list has at least one instance, either registered or retained from before a restore. */
@@ -518,10 +520,10 @@ export function toDiscoveryState({ source, isStale, isClosed }: CacheState): Dis
 }
 
 /**
- * The list that a client had when its cluster was restored from a backup. For one minute it is more
- * accurate than the backup. Invariant: instances that have registered since are shown as
- * registered, explicitly deregistered ones are removed, and instances known only from the backup
- * are hidden.
+ * The instance list that a client had before its cluster was restored from a backup. For one minute
+ * it is preferred to the backup, which is older. Invariant: instances that have re-registered use
+ * their new data, explicitly deregistered ones are removed, and instances known only from the
+ * backup are hidden.
  */
 export class PreRestoreList {
   /** Pre-restore instances that have neither re-registered nor been deregistered since. */

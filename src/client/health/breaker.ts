@@ -117,7 +117,6 @@ export class CircuitBreaker {
     return this.state === 'OPEN' ? this.#openUntilMs : Number.POSITIVE_INFINITY;
   }
 
-  // ---- Closed state ----
 
   #recordCall(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     const isSlow = latencyMs >= this.#config.slowMs;
@@ -153,7 +152,6 @@ export class CircuitBreaker {
     return undefined;
   }
 
-  // ---- Half-open state ----
 
   #recordProbe(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     if (result === 'error') return this.#open('a probe call failed', nowMs);
@@ -181,7 +179,6 @@ export class CircuitBreaker {
     this.#probeStartTimes = this.#probeStartTimes.filter((startedAtMs) => startedAtMs > cutoffMs);
   }
 
-  // ---- State transitions ----
 
   #open(reason: string, nowMs: number): BreakerChange {
     const { openMs, maxOpenMs } = this.#config;
@@ -213,7 +210,10 @@ interface BreakerHolder {
   breaker: CircuitBreaker | undefined;
 }
 
-/** Callback for breaker state changes. `holder` is undefined for the service-wide breaker. */
+/**
+ * Callback for circuit breaker state changes. It receives the instance that owns the breaker, or
+ * undefined for the service-wide breaker.
+ */
 type BreakerChangeListener<T extends BreakerHolder> = (
   holder: T | undefined,
   change: BreakerChange,
@@ -232,7 +232,7 @@ const DISABLED_CHANGE: BreakerChange = {
 };
 
 /**
- * The circuit breakers of one discovery view: an optional service-wide breaker, and one for each
+ * A client's circuit breakers for one service: an optional service-wide breaker, and one for each
  * instance that has been called. A call must pass both; if one admits it and the other rejects it,
  * neither counts it. State changes are reported through a callback.
  */
@@ -254,9 +254,10 @@ export class CircuitBreakerSet<T extends BreakerHolder> {
   }
 
   /**
-   * Returns true if the call may proceed. A call to an instance whose own breaker is open, as in
-   * panic mode, is allowed but not counted. In panic mode a half-open breaker also admits more
-   * calls than its probe limit.
+   * Returns true if the circuit breakers let a call proceed. An instance's open breaker does not
+   * block the call, because such an instance is picked only in panic mode (too few healthy
+   * instances); the call is then not counted. Panic mode also lifts the probe limit of a half-open
+   * breaker.
    */
   begin(holder: T, nowMs: number, isPanic: boolean): boolean {
     const service = this.#service.breaker;
@@ -279,8 +280,8 @@ export class CircuitBreakerSet<T extends BreakerHolder> {
   }
 
   /**
-   * Advances the timers of the service-wide breaker and of `openHolders`, whose breakers may be
-   * open.
+   * Moves open circuit breakers to half-open once their open period has elapsed. Checks the
+   * service-wide breaker and those of the given instances.
    */
   tick(openHolders: Iterable<T>, nowMs: number): void {
     for (const holder of [this.#service, ...openHolders])

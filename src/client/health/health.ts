@@ -1,10 +1,10 @@
 /**
- * Passive health tracking for one discovery view: outlier ejection, circuit breakers, concurrency
- * limits and slow start. Calls are reported through `begin` and `end`, instance lists through
- * `setInstances`, and time through `tick`. Changes are reported synchronously. Time and randomness
- * are injected.
+ * Passive health tracking for the instances of one service: outlier ejection, circuit breakers,
+ * concurrency limits and slow start. Calls are reported through `begin` and `end`, instance lists
+ * through `setInstances`, and time through `tick`. Changes are reported synchronously. Time and
+ * randomness are injected.
  *
- * Invariant: `#unusable` holds exactly the listed instances that are ejected or have an open
+ * Invariant: `#unusable` holds exactly the current instances that are ejected or have an open
  * breaker, and `#halfOpen` those with a half-open breaker.
  */
 import { assert } from '../../lib/assert.js';
@@ -65,7 +65,7 @@ export class HealthTracker {
   #upCount = 0;
   #inFlight = 0;
   /**
-   * Incremented whenever the result of `isUsable`, `isHalfOpen` or `getSlowStartFactor` may have
+   * Incremented whenever the result of `isUsable`, `isHalfOpen` or `slowStartFactor` may have
    * changed.
    */
   version = 0;
@@ -116,12 +116,11 @@ export class HealthTracker {
     };
   }
 
-  // ---- Calls ----
 
   /**
-   * Decides whether to admit a call. `active` is the instance's number of in-flight requests. If
-   * the result is `go`, the caller must call `end` exactly once; otherwise it must not. In panic
-   * mode, the instance's own breaker is ignored.
+   * Decides whether to admit a call, given the instance's number of in-flight requests. If the
+   * result is `go`, the caller must call `end` exactly once; otherwise it must not. In panic mode
+   * (too few healthy instances), the instance's own circuit breaker is ignored.
    */
   begin(id: string, active: number, nowMs: number, isPanic = false): Admission {
     if (this.#isFull(active)) return 'busy';
@@ -157,7 +156,6 @@ export class HealthTracker {
       this.#detectOutlier(record, result === 'error', nowMs);
   }
 
-  // ---- Timers ----
 
   /**
    * Runs all due transitions: readmissions, half-opening breakers, outlier sweeps and slow-start
@@ -179,7 +177,6 @@ export class HealthTracker {
     return Math.min(this.#dueMs, this.#slowStart.nextDueMs());
   }
 
-  // ---- Instance list and configuration ----
 
   /**
    * Sets the routable instances, which must have unique IDs. Instances in the first list skip slow
@@ -211,7 +208,6 @@ export class HealthTracker {
     this.version++;
   }
 
-  // ---- Admission ----
 
   #isFull(active: number): boolean {
     const { limits } = this.#config;
@@ -219,7 +215,6 @@ export class HealthTracker {
     return active >= limits.maxRequests || this.#inFlight >= limits.maxServiceRequests;
   }
 
-  // ---- Ejections and breaker changes ----
 
   #detectOutlier(record: InstanceRecord, isError: boolean, nowMs: number): void {
     if (this.#outlierDetector === undefined) return;
@@ -270,7 +265,6 @@ export class HealthTracker {
     return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#unusable));
   }
 
-  // ---- Resetting state after a takeover, list change or reconfiguration ----
 
   #onTakeover(record: InstanceRecord, nowMs: number): void {
     const { isEjected, breaker } = record;
@@ -414,8 +408,8 @@ export class InstanceRecords {
   }
 
   /**
-   * Returns the instance's record, creating it if necessary. A newly called instance was just
-   * picked, so it is listed and UP.
+   * Returns the instance's health record, creating it on the first call. A new record assumes that
+   * the instance is UP, because the load balancer has just picked it.
    */
   getOrCreate(id: string, nowMs: number): InstanceRecord {
     const existing = this.#byId.get(id);
@@ -433,7 +427,8 @@ export class InstanceRecords {
   }
 
   /**
-   * Ends an in-flight call, and deletes the record if it was the last call to an unlisted instance.
+   * Ends an in-flight call, and deletes the health record if it was the last call to an instance
+   * that has left the service.
    */
   release(record: InstanceRecord): void {
     record.inFlight--;
@@ -483,7 +478,10 @@ export class InstanceRecords {
   }
 }
 
-/** Resets a record, because the health of the previous server says nothing about its successor. */
+/**
+ * Resets an instance's health record when it leaves or another server takes over its ID, because
+ * the old server's health does not apply to a new one.
+ */
 function resetHealth(record: InstanceRecord, nowMs: number): void {
   const { isUp } = record;
   Object.assign(record, createOutlierState(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });

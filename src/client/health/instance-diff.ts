@@ -9,8 +9,8 @@ export interface InstanceListDiff {
   /** Index at which the differing range starts, the same in both lists. */
   readonly start: number;
   /**
-   * The differing range of the old list: instances that left or changed, and any between them. An
-   * unchanged instance may appear both here and in `after`.
+   * The part of the old list that differs from the new one: instances that left or changed, and any
+   * unchanged ones between them.
    */
   readonly before: readonly Instance[];
   /**

@@ -13,8 +13,9 @@ export interface OutlierState {
    */
   isUp: boolean;
   consecutiveErrorCount: number;
-  /** Number of calls since the last sweep. `errors` covers the same period. */
+  /** Number of calls since the last periodic success rate comparison. */
   calls: number;
+  /** Number of failed calls since the last periodic success rate comparison. */
   errors: number;
   isEjected: boolean;
   ejectedUntilMs: number;
@@ -63,7 +64,10 @@ export class OutlierDetector<T extends OutlierState> {
   /** Number of ejected instances that are UP. */
   #ejectedUpCount = 0;
   #instanceCount = 0;
-  /** Time of the next sweep, or Infinity if there has been no call since the last one. */
+  /**
+   * Time of the next success rate comparison (sweep), or Infinity if there has been no call since
+   * the last one.
+   */
   sweepAtMs = Number.POSITIVE_INFINITY;
 
   constructor(config: EjectionConfig) {
@@ -71,8 +75,8 @@ export class OutlierDetector<T extends OutlierState> {
   }
 
   /**
-   * Applies a new configuration. The caller must call `resize` afterwards; the next recorded call
-   * schedules a sweep.
+   * Applies a new configuration. The caller must then call `resize` to enforce the new ejection
+   * limit. The success rate comparison is rescheduled on the next recorded call.
    */
   reconfigure(config: EjectionConfig): void {
     this.#config = config;

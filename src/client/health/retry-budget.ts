@@ -1,11 +1,11 @@
 /**
- * Retry budget, which keeps retries from multiplying the load on a failing service. It allows a
- * percentage of the calls in the last ten seconds, plus a token bucket of a few retries per second
- * for low-traffic clients. All operations are O(1).
+ * Retry budget, which keeps retries from multiplying the load on a failing service. It allows
+ * retries up to a percentage of the calls in the last ten seconds. A token bucket allows a few more
+ * per second, so that low-traffic clients can retry too; its burst is one second's worth. All
+ * operations are O(1).
  *
- * Invariant: whenever a retry is charged to the percentage, all such retries of the last ten
- * seconds fit within it. Additional retries never exceed the bucket's rate plus a burst of one
- * second.
+ * Invariant: each retry that is not paid from the token bucket keeps such retries within the
+ * percentage.
  */
 import type { RetryConfig } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';

@@ -98,8 +98,8 @@ function toLeadership(heldLock: AcquiredLock): api.Leadership {
 }
 
 /**
- * Returns the current leader. New candidates only join the back of the queue, so a first node that
- * still exists is still the leader.
+ * Returns the election's current leader, which is the first node in the candidate queue. New
+ * candidates join at the back, so that node is still the leader if it still exists when read.
  */
 async function readLeader(
   deps: RecipeDeps,

@@ -127,8 +127,8 @@ class WorkerIdAllocator {
         this.#observeLeaderTime(stat);
         const { nodes } = await listAllChildren(client, this.#path, { withData: true });
         const free = this.#findFreeWorkerIds(nodes);
-        // Concurrent processes get different node versions, so on a retry they choose different
-        // worker IDs.
+        // Concurrent processes get different versions from writing the clock node, so using the
+        // version as an index makes their retries choose different worker IDs.
         const choice = attempt === 1 ? 0 : stat.version % free.length;
         return await this.#claim(free[choice]!, safeMs);
       } catch (error) {

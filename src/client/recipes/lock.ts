@@ -97,8 +97,8 @@ export interface WaitOptions extends QueueNodeOptions {
   /** Maximum number of concurrent holders. Default: 1. */
   readonly limit?: number;
   /**
-   * If true, permission errors are retried even on the first attempt to join the queue, because no
-   * caller is waiting for that result.
+   * If true, permission errors are retried even on the first attempt to join the queue, instead of
+   * being returned to the caller.
    */
   readonly retryIfDenied?: boolean;
 }
@@ -352,9 +352,9 @@ const SESSION_END_CAUSES: readonly Cause[] = ['close', 'expiry', 'grace', 'revok
 const JOIN_ATTEMPTS_MAX = 5;
 
 /**
- * One node in a wait queue, from creation to deletion. Neither operation is abandoned halfway: the
- * session applies each exactly once, or ends and takes the node with it, so a cancelled caller
- * leaves nothing behind. Invariant: `signal` aborts before this client deletes the node.
+ * A client's ephemeral node in a lock's wait queue. Its creation and deletion are never abandoned
+ * halfway: the session applies each exactly once, or ends and deletes the node, so a cancelled
+ * caller leaves nothing behind. Invariant: `signal` aborts before this client deletes the node.
  */
 class QueueNode {
   readonly path: string;

@@ -1,7 +1,8 @@
 /**
- * A wait queue: the ephemeral children of a path, ordered by creation rather than by name so that
- * programs without the SDK can join it. A node's predecessors can only decrease, so pages read at
- * different revisions are as good as one snapshot, and a single listing is enough.
+ * The wait queue of a lock or election: the ephemeral children of a path, ordered by creation
+ * rather than by name so that programs without the SDK can join it. New nodes join only at the
+ * back, so a paginated listing finds all of a node's predecessors even if its pages are read at
+ * different revisions.
  */
 import type { Cause } from '../../model/event.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
@@ -51,8 +52,8 @@ export interface DeletionListener {
 }
 
 /**
- * Returns call options with the maximum timeout, for calls whose outcome must become known. Such a
- * call ends early only with its session or its signal.
+ * Returns call options with the maximum timeout, for lock operations that must not be abandoned
+ * with an unknown outcome. The call ends early only if its session ends or `signal` aborts.
  */
 export function withMaxTimeout(signal?: AbortSignal): api.CallOptions {
   return { timeoutMs: REQUEST_TIMEOUT_MS_MAX, signal };
@@ -111,8 +112,9 @@ export function onceDeleted(
 }
 
 /**
- * Calls `onDeleted` as soon as fewer than `maxHolders` of `nodes` remain, or `onEnd` if the watch
- * ends first. It watches the whole queue at `path`, because any predecessor may leave first.
+ * Waits for a free semaphore slot: calls `onDeleted` as soon as fewer than `maxHolders` of the
+ * waiter's predecessors (`nodes`) remain, or `onEnd` if the watch ends first. It watches the whole
+ * queue at `path`, because any predecessor may leave first.
  */
 export function onceSlotFree(
   tree: api.Tree,

@@ -1,7 +1,7 @@
 /**
  * Claims an instance ID in the catalog: holds the desired instance spec, sends the register
- * request, and rolls it back if necessary. An abandoned claim must be rolled back, because its
- * session may stay alive for other registrations.
+ * request, and rolls it back if necessary. A cancelled registration must be rolled back explicitly,
+ * because its session may stay alive for other registrations.
  */
 
 import { nextCandidateId } from '../../catalog/spec.js';
@@ -93,8 +93,8 @@ export class IdClaim {
   }
 
   /**
-   * Registers the instance. If a generated ID is in use, its holder keeps it and the next candidate
-   * is tried.
+   * Registers the instance. If a generated instance ID is already in use by another server, the
+   * next generated ID is tried.
    */
   async register(
     connection: Connection,
@@ -151,8 +151,8 @@ export class IdClaim {
 }
 
 /**
- * Adds the current holder and its registration time to an ID_IN_USE error, which helps the user
- * decide what to do.
+ * Adds the URL and registration time of the server that is using the ID to an ID_IN_USE error,
+ * which helps the user decide what to do.
  */
 async function withHolderDetails(
   connection: Connection,
@@ -180,8 +180,8 @@ async function rollBackEphemeral(
   if (owner === undefined) return;
   const path = instancePath(service, id);
   const plan = new TransactionBuilder().check(path, { owner }).delete(path).toPlan();
-  // Wait as long as other registrations keep the session alive, because the register request may
-  // still be applied when the session resumes.
+  // Use the maximum timeout. Other registrations may keep the session alive through an outage, and
+  // the register request may still be applied when it reconnects.
   await connection.call(plan, { timeoutMs: TIMER_MS_MAX });
 }
 

@@ -117,9 +117,9 @@ export class InstanceNodeWatch {
 }
 
 /**
- * Describes the registration that took over the ID. One with the same address and port is treated
- * as a restart of this server, so the message warns about two live servers, which nothing else
- * would detect.
+ * Returns the error text for a takeover of the instance ID. If the new registration has the same
+ * address and port, the cluster treats it as a restart of this server, so the text warns that two
+ * running servers may be advertising one address.
  */
 function describeTakeover(newHolder: Instance | undefined, { address, port }: Instance): string {
   const text = 'another registration took over the instance ID';

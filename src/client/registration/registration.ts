@@ -73,7 +73,10 @@ export class ServiceRegistration implements api.Registration {
   #failures = 0;
   /** Number of updates whose callers are still waiting. */
   #pendingUpdates = 0;
-  /** How long clients need to be notified of a drain, as last reported by the cluster. */
+  /**
+   * How long it takes until all clients know that the instance is draining, as last reported by the
+   * cluster.
+   */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
   #endPromise: Promise<void> = Promise.resolve();
@@ -360,8 +363,9 @@ export class ServiceRegistration implements api.Registration {
   }
 
   /**
-   * Handles a takeover of the ID. It is final if the ID was explicit or the new holder is a restart
-   * of this server. Otherwise the next generated ID is tried.
+   * Handles another registration taking over the instance ID. This registration ends if the ID was
+   * explicit, or if the new one has the same address and port (a restart of this server). Otherwise
+   * it re-registers under the next generated ID.
    */
   #onReplaced(reason: RollcallError, newHolder: Instance | undefined): void {
     const { address, port } = this.#claim.spec;
@@ -418,9 +422,9 @@ export class ServiceRegistration implements api.Registration {
   }
 
   /**
-   * Schedules re-registration with backoff. `attemptMs` is the duration of the failed attempt and
-   * counts toward the backoff. While there is no leader an attempt is therefore always pending, and
-   * it reclaims the instance as soon as one is elected.
+   * Schedules re-registration with backoff. The duration of the failed attempt (`attemptMs`) is
+   * subtracted from the delay. During a leader outage, attempts thus follow each other without a
+   * gap, and the instance re-registers as soon as a leader is elected.
    */
   #scheduleReregister(attemptMs = 0): void {
     if (this.#isEnded || this.#isClosing) return;

@@ -40,8 +40,8 @@ export interface RegistrationsDeps {
   /** Throws if the client is closed or the caller's signal has aborted. */
   checkOpen(signal: AbortSignal | undefined): void;
   /**
-   * Closes the client. Called after a termination signal that the application does not handle has
-   * shut down all servers.
+   * Closes the client. Called once SIGTERM or SIGINT has shut down all registered servers, if the
+   * application does not handle the signal itself.
    */
   close(): Promise<void>;
 }

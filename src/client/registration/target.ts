@@ -100,8 +100,8 @@ export async function resolveTarget(
 }
 
 /**
- * Returns the instance IDs to try. The first does not depend on the address, which may not be
- * detected yet.
+ * Returns the instance IDs to try in order: the caller's ID, or else generated ones. The first
+ * generated ID uses the host name rather than the address, which may not be detected yet.
  */
 function getCandidateIds(
   { id }: CallerFields,

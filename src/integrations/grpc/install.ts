@@ -25,8 +25,8 @@ import {
 } from './shared-discovery.js';
 
 /**
- * Options for `installResolver`. `balancer` and `balancing` apply to the discovery views that the
- * resolver creates.
+ * Options for `installResolver`. `balancer` and `balancing` are passed to `Client.discover` for
+ * each service that the resolver looks up.
  */
 export interface ResolverOptions extends Pick<DiscoverOptions, 'balancer' | 'balancing'> {
   /**
@@ -48,8 +48,8 @@ export interface ResolverOptions extends Pick<DiscoverOptions, 'balancer' | 'bal
    */
   readonly isFailure?: ((code: number) => boolean) | undefined;
   /**
-   * Called with each discovery view that the resolver creates (one per service), for example to
-   * `instrument` it. The view is closed with its last channel.
+   * Called with each `Discovery` that the resolver creates (one per service), for example to pass
+   * it to `instrument`. It is closed when the last gRPC channel to its service closes.
    */
   readonly onView?: ((view: Discovery) => void) | undefined;
 }
@@ -213,8 +213,8 @@ function unavailableResult(
 }
 
 /**
- * Returns a key that changes whenever the result matters to a load balancer. It includes the
- * incarnation, because an instance with the same ID may be a new process.
+ * Returns a key for detecting whether a resolver result has changed. It includes each instance's
+ * incarnation (registration number), because an instance with the same ID may be a new process.
  */
 function getFingerprint({ endpoints, config }: ResolverResult): string {
   const endpointKeys = endpoints.map(({ instance }) => {
@@ -296,9 +296,9 @@ function parseChannelConfig({ experimental }: GrpcJs, options: ChannelOptions): 
 }
 
 /**
- * Builds the service config. The channel's own `grpc.service_config` takes precedence. Otherwise
- * the view's load balancing is used, unless the service's `policy` setting is `pick-first`, which
- * grpc-js implements itself.
+ * Builds the gRPC service config. A policy in the channel's own `grpc.service_config` takes
+ * precedence. Otherwise Rollcall's load balancer is used, unless the service's `policy` setting is
+ * `pick-first`, which grpc-js implements itself.
  */
 function buildServiceConfig(
   baseConfig: BaseServiceConfig,

@@ -1,6 +1,6 @@
 /**
- * Shares one discovery view per service among all gRPC channels. The view is opened for the first
- * subscriber and closed after the last. Invariant: no service is watched without a subscriber.
+ * Shares one `Discovery` per service among all gRPC channels. It is opened for the first subscriber
+ * and closed after the last. Invariant: no service is watched without a subscriber.
  */
 import type { ServiceConfig } from '@grpc/grpc-js';
 import { isRoutable, route } from '../../catalog/routing.js';
@@ -11,7 +11,7 @@ export interface ServiceUpdate {
   readonly resolution: Resolution;
   /** The load-balancing policy in the service settings, or empty if none is set. */
   readonly policy: string;
-  /** The discovery view. It is always set if instances were found. */
+  /** The service's `Discovery`. It is always set if instances were found. */
   readonly view: Discovery | undefined;
 }
 
@@ -33,7 +33,7 @@ const LOAD_TIMEOUT_MS = 10_000;
 
 export interface SharedDiscoveryDeps {
   readonly discover: (service: string) => Discovery;
-  /** Called with each new view. If it throws, the service is reported as unavailable. */
+  /** Called with each new `Discovery`. If it throws, the service is reported as unavailable. */
   readonly onView: (view: Discovery) => void;
   readonly watchHealth: HealthCheckerFactory | undefined;
 }
@@ -60,7 +60,10 @@ class SharedServiceView {
   readonly #service: string;
   readonly #listeners = new Set<ServiceUpdateListener>();
   readonly #health: HealthChecker | undefined;
-  /** Handles that exclude subset members that report not serving, by instance ID. */
+  /**
+   * `Discovery.avoid` handles, by instance ID, for instances that are excluded because their gRPC
+   * health check reports not serving.
+   */
   readonly #avoided = new Map<string, Disposable>();
   #discovery: Discovery | undefined;
   #subscription: Disposable | undefined;
@@ -89,13 +92,17 @@ class SharedServiceView {
     if (this.#latestUpdate !== undefined) listener(this.#latestUpdate);
   }
 
-  /** Removes a listener. Returns true if it was the last one, in which case the view is closed. */
+  /**
+   * Removes a listener. Returns true if it was the last one, in which case the service's
+   * `Discovery` is closed.
+   */
   remove(listener: ServiceUpdateListener): boolean {
     if (!this.#listeners.delete(listener) || this.#listeners.size > 0) return false;
     clearTimeout(this.#loadTimer);
     this.#subscription?.[Symbol.dispose]();
     this.#health?.[Symbol.dispose]();
-    // Ignore errors. Closing fails only while the client is closing, which closes the view anyway.
+    // Ignore errors. Closing the `Discovery` fails only while the client is closing, which closes
+    // it anyway.
     this.#discovery?.close().catch(() => {});
     return true;
   }
@@ -117,8 +124,8 @@ class SharedServiceView {
   }
 
   /**
-   * Updates which instances are health-checked. With subsetting, only the subset is checked, and an
-   * instance that is not serving gives up its slot.
+   * Updates which instances are health-checked. If the client calls only a subset, only that subset
+   * is checked, and an instance that is not serving is replaced by another.
    */
   #updateHealthChecks(health: HealthChecker, { instances }: InstanceSet): void {
     const upInstances = new Map(
@@ -172,16 +179,16 @@ type Resolution =
   | {
       /** The instances to connect to. A pick by tag can select any of them. */
       readonly instances: readonly Instance[];
-      /** The subset of `instances` that `route` selects without a filter. */
+      /** The instances that receive traffic when a call specifies no tags or role. */
       readonly routed: readonly Instance[];
       readonly note: string;
     }
   | { readonly unavailable: string };
 
 /**
- * Converts a view's instance list to the instances that can take calls, or the reason why there are
- * none. Returns undefined to keep the previous result, because losing contact with the cluster must
- * never remove addresses.
+ * Converts a service's instance list to the instances that can take calls, or the reason why there
+ * are none. Returns undefined to keep the previous result, because losing contact with the cluster
+ * must never remove addresses.
  */
 function resolveInstances(
   { service, settings }: Discovery,

@@ -129,8 +129,8 @@ export class ServiceDispatcher extends Dispatcher {
       this.#forwardEvents(target),
     );
     const evicted = this.#services.set(name, servicePools);
-    // Close the evicted service after its in-flight requests finish. This fails only if the client
-    // is closing, which closes the view anyway.
+    // Close the evicted service's pools after its in-flight requests finish. This fails only if the
+    // client is closing, which closes the service's `Discovery` anyway.
     evicted
       ?.close()
       .then(() => evicted.discovery.close())
@@ -139,8 +139,8 @@ export class ServiceDispatcher extends Dispatcher {
   }
 
   /**
-   * Returns the view of the named service. Names are compared case-insensitively, because URL hosts
-   * are lowercase.
+   * Returns the `Discovery` for the named service. Names are compared case-insensitively, because
+   * URL hosts are lowercase.
    */
   #discover(name: string): Discovery {
     const source = this.#source;
@@ -263,9 +263,9 @@ interface DispatchArgs {
 }
 
 /**
- * One request across all its attempts. The handler sees exactly one start and one end, however many
- * retries occur. Invariant: every pick is reported once, when the response body has ended, with the
- * time to the response headers as its latency.
+ * One HTTP request across all its attempts. The undici handler sees exactly one start and one end,
+ * however many retries occur. Invariant: each attempt is reported to the load balancer once, when
+ * its response body has ended, with the time to the response headers as its latency.
  */
 class Exchange {
   readonly #deps: ExchangeDeps;
@@ -470,8 +470,8 @@ class Attempt implements Handler {
   }
 
   /**
-   * Reports the attempt's result to the load balancer once. An abort is reported first, so the
-   * error that it causes is ignored.
+   * Reports the attempt's result to the load balancer. Only the first report counts, so an error
+   * that results from an already reported abort is ignored.
    */
   #report(result: CallResult, latencyMs?: number): void {
     if (this.#isReported) return;

@@ -85,8 +85,8 @@ export class Pools {
 }
 
 /**
- * One service behind a dispatcher: its discovery view, and a connection pool for each instance that
- * was called.
+ * The state that a dispatcher keeps for one service: its `Discovery`, and a connection pool for
+ * each instance that was called.
  */
 export class ServicePools extends Pools {
   readonly discovery: Discovery;
@@ -105,8 +105,8 @@ export class ServicePools extends Pools {
   }
 
   /**
-   * Picks an instance. Throws if the view is closed, because pools opened after that would never be
-   * retired.
+   * Picks an instance. Throws if the `Discovery` is closed, because connection pools opened after
+   * that would never be closed.
    */
   acquire(options: AcquireOptions): PickHandle {
     const { service, state } = this.discovery;

@@ -1,7 +1,7 @@
 /**
- * Exports service views as metrics in a prom-client registry. It works with the application's own
- * copy of prom-client and never loads the library itself. It rejects two views of one service under
- * the same prefix, which would produce duplicate series.
+ * Exports client-side metrics of discovered services to a prom-client registry. It works with the
+ * application's own copy of prom-client and never loads the library itself. It rejects two
+ * `Discovery` objects for one service under the same prefix, which would produce duplicate series.
  */
 import type { Metric, Registry } from 'prom-client';
 import type * as api from '../../client/index.js';
@@ -19,7 +19,7 @@ export interface InstrumentOptions {
 }
 
 /**
- * A handle for an instrumented service view. Disposing it removes the view's metrics from the
+ * A handle for an instrumented `Discovery`. Disposing it removes that service's metrics from the
  * registry.
  */
 export interface Instrumented extends Disposable {
@@ -90,13 +90,16 @@ export type MetricRegistry = Pick<
 
 /**
  * The metrics under one prefix in one registry. The registry only calls each metric's `get`, which
- * reads the current values. Invariant: each metric is registered exactly once while there is a
- * view, even after the application has cleared the registry.
+ * reads the current values. Invariant: each metric is registered exactly once while any service is
+ * instrumented, even after the application has cleared the registry.
  */
 class MetricSet {
   readonly #registry: MetricRegistry;
   readonly #prefix: string;
-  /** The views by service name. There is one per service, so that no series is exported twice. */
+  /**
+   * The instrumented `Discovery` objects by service name. There is one per service, so that no
+   * series is exported twice.
+   */
   readonly #views = new Map<string, InstrumentedView>();
   readonly #metrics = new Map<string, Metric>();
 
@@ -118,7 +121,9 @@ class MetricSet {
     return view;
   }
 
-  /** Returns the open views, and drops those that have been closed. */
+  /**
+   * Returns the instrumented `Discovery` objects that are still open, and drops the closed ones.
+   */
   #listOpenViews(): readonly InstrumentedView[] {
     for (const view of this.#views.values())
       if (view.discovery.state === 'CLOSED') this.#removeView(view);
@@ -231,9 +236,9 @@ const BREAKER_STATES: ZeroCounts<api.BreakerState> = { CLOSED: 0, OPEN: 0, HALF_
 const INSTANCE_STATES: ZeroCounts<InstanceState> = { STARTING: 0, UP: 0, DRAINING: 0, DOWN: 0 };
 
 /**
- * All metrics of a view: the name without the prefix, the help text, and how to read the value.
- * Labels are the service and values from short fixed lists, never an instance.
- * `docs/guides/balancing.md` lists the metrics, and a test keeps the two in sync.
+ * Definitions of the per-service client metrics: the name without the prefix, the help text, and
+ * how to read the value. Labels are the service and values from short fixed lists, never an
+ * instance. `docs/guides/balancing.md` lists the metrics, and a test keeps the two in sync.
  */
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   {
@@ -378,8 +383,8 @@ function histogramSamples({ buckets, sumUs, count }: CallTimes): readonly Sample
 }
 
 /**
- * Counters for one view since it was instrumented. They are incremented on each event and read at
- * scrape time. Invariant: a call costs a few additions, and memory use does not grow.
+ * Call counters for one service since it was instrumented. They are incremented on each event and
+ * read at scrape time. Invariant: a call costs a few additions, and memory use does not grow.
  */
 class CallCounters {
   readonly requests: Record<api.CallResult, number> = {
@@ -435,8 +440,8 @@ class InstrumentedView {
   }
 
   /**
-   * A snapshot of the view's state. It is cached until the next microtask, so that all metrics of
-   * one scrape share it.
+   * A snapshot of the `Discovery`'s state. It is cached until the next microtask, so that all
+   * metrics of one scrape share it.
    */
   get description(): api.DiscoveryDescription {
     if (this.#description === undefined) {

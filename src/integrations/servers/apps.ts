@@ -63,8 +63,8 @@ export interface ListenAddress {
 }
 
 /**
- * Wraps a listen address as a server for `register`, which then picks the advertised address.
- * Callers may not be able to reach the listen address itself.
+ * Wraps a listen address in a stub server object for `register`, which then chooses the address to
+ * advertise. The listen address itself, such as 0.0.0.0, may not be reachable by clients.
  */
 export function createListenerStub(listenAddress: ListenAddress): api.ServerLike {
   const noop = (): void => undefined;

@@ -93,8 +93,9 @@ interface GrpcServerContext {
 
 /**
  * Graceful shutdown of a gRPC server. The health service reports NOT_SERVING first, and in-flight
- * calls then finish or are aborted. The application's own shutdown calls are deferred until callers
- * have been notified. Calling `unbind` on its port leaves the server able to bind again.
+ * calls then finish or are aborted. The application's own shutdown calls are deferred until clients
+ * have been notified. If the application only called `unbind`, the server is not shut down and can
+ * bind again.
  */
 class GrpcShutdown implements ServerDrainer {
   readonly #context: GrpcServerContext;

@@ -45,14 +45,14 @@ export class RegistrationLoop {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    // Avoid an unhandled rejection. Interested callers await the promise, and the error is logged
-    // for the others.
+    // Avoid an unhandled rejection if the application never awaits `registered`. The error is
+    // logged in any case.
     this.registered.catch(() => undefined);
   }
 
   /**
-   * Makes the first registration attempt. With `isRequired`, it is also the only one. Rejects if
-   * registration has failed for good.
+   * Makes the first registration attempt. After a transient failure it keeps retrying in the
+   * background, unless `isRequired` is set. Rejects if there will be no retry.
    */
   async start(isRequired: boolean): Promise<void> {
     const attempt = this.#attempt();

@@ -260,9 +260,8 @@ function getListenAddress(server: HttpServerLike): ListenAddress {
 }
 
 /**
- * Starts an HTTP server for a Hono application. As always with Hono's Node.js server, its Request
- * and Response classes replace the global ones, because its middleware creates new instances of
- * them.
+ * Starts an HTTP server for a Hono application. As usual, @hono/node-server replaces the global
+ * Request and Response classes with its own, because Hono middleware creates instances of them.
  */
 async function startHono(app: HonoLike, options: ServeOptions): Promise<ServerAdapter> {
   const { createAdaptorServer } = await loadHonoServer();

@@ -104,8 +104,8 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 /**
- * Copies a directory recursively. `to` must not exist. Uses copy-on-write clones where the file
- * system supports them.
+ * Copies a directory recursively. The target must not exist. Uses copy-on-write clones where the
+ * file system supports them.
  */
 export async function copyDirectory(
   from: string,

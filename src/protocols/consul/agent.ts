@@ -50,7 +50,10 @@ import {
 
 const EMPTY_RESPONSE: CompatResponse = {};
 
-/** A static registration that may set this adapter's reserved tag. */
+/**
+ * The Register operation for static instances, extended to allow the reserved tag in which the
+ * Consul adapter stores its metadata.
+ */
 const REGISTER: typeof CATALOG_OPERATIONS.Register = {
   ...CATALOG_OPERATIONS.Register,
   toRequest: (message, frame, caller) =>
@@ -202,22 +205,23 @@ async function registerStatic(
 }
 
 /**
- * Groups instances by the address they registered from, because a check update does not name its
- * service.
+ * Groups instances by the address they registered from. A Consul check update does not name its
+ * service, so the instance is looked up by the client's address.
  */
 const groupBySourceAddress = memoizeWeak((services: CatalogState['services']) =>
   groupBy([...services.values()].flat(), (instance) => getConsulMetadata(instance)?.from),
 );
 
 /**
- * A client that has any of these permissions on a service can find the instances that registered
- * from its own address.
+ * Permissions that each allow a client to look up those instances of a service that registered from
+ * its own address.
  */
 const AGENT_VERBS = ['register', 'read', 'operate'] as const;
 
 /**
- * The instances that registered from the client's address. The member reads them itself, because
- * the client may have only `register`. Services on which it has no permission appear to be absent.
+ * Returns the instances that registered from the client's address, omitting services on which the
+ * client has no permission. The catalog is read with the member's own identity, because the client
+ * may have only the `register` permission.
  */
 async function findAgentInstances(
   request: CompatRequest,
@@ -322,7 +326,8 @@ async function reportCheck(
       'NO_INSTANCE',
       `Unknown check "${checkId}": register its service again`,
     );
-  // All of its checks have expired.
+  // The registration expired, so restore it with all checks failing, and then apply this check
+  // report.
   const expired = withConsulMetadata(cached, {
     passing: getConsulMetadata(cached)!.passing?.map(() => false),
   });

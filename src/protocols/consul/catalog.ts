@@ -114,7 +114,8 @@ export const CATALOG_ROUTES: readonly CompatRoute[] = [
   { verb: 'GET', path: '/v1/catalog/services', handle: listServices },
   { verb: 'GET', path: '/v1/health/service/:name', handle: createInstancesHandler('health') },
   { verb: 'GET', path: '/v1/health/state/:state', handle: listChecks },
-  // Consul requires no token for these two, so health checks and client libraries send none.
+  // The datacenter list and leader status endpoints are public, because Consul requires no token
+  // for them and clients send none.
   {
     verb: 'GET',
     path: '/v1/catalog/datacenters',

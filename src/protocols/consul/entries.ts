@@ -18,7 +18,10 @@ export const DATACENTER = 'dc1';
  */
 export type Status = 'passing' | 'critical';
 
-/** Some clients read weights as 32-bit integers, and fail on the whole list otherwise. */
+/**
+ * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit
+ * integers, and a larger value would make them reject the whole list.
+ */
 const WEIGHT_MAX = 2 ** 31 - 1;
 
 /** Returns the check status of an instance returned by `effectiveInstances`. */
@@ -105,7 +108,10 @@ export function toConsulCheck(instance: Instance) {
   return buildCheck(instance, toCheckStatus(instance));
 }
 
-/** The check as the instance's own agent reports it, regardless of routing. */
+/**
+ * Builds the Consul check for the agent endpoints. It reflects only the instance's own state, not
+ * whether routing sends it traffic.
+ */
 export function toAgentCheck(instance: Instance) {
   return buildCheck(instance, instance.state === 'UP' ? 'passing' : 'critical');
 }

@@ -1,9 +1,10 @@
 /**
  * Runs the HTTP and TCP checks of Consul registrations. One reachable member checks each instance,
- * and another takes over when it fails.
+ * and another takes over when that member fails.
  *
- * Invariant: a result is reported as the registration's holder, and only for checks that the holder
- * has registered itself. No identity or permission is taken from the tag, which can be forged.
+ * Invariant: a result is reported on behalf of the client that owns the registration, and only for
+ * checks that this client registered itself. No identity or permission is taken from the instance's
+ * metadata tag, which can be forged.
  */
 import { createHash } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
@@ -125,8 +126,8 @@ export class ConsulHealthChecker {
       );
       await this.#reportResult(target, WORST_FIRST.find((result) => results.includes(result))!);
     } catch {
-      // The session has expired or belongs to another client, or there is no leader. The next check
-      // retries.
+      // Ignore a failure to report the check result (the session has expired or belongs to another
+      // client, or there is no leader). The next check reports again.
     } finally {
       this.#checksInFlight--;
       target.isProbing = false;

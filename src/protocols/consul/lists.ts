@@ -1,4 +1,7 @@
-/** The bodies of Consul's list endpoints, each encoded once for each revision and filter. */
+/**
+ * Builds the response bodies of Consul's list endpoints. Each body is encoded once per revision and
+ * filter, and then cached.
+ */
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import { effectiveInstances, receivesTraffic } from '../../catalog/routing.js';
 import { parseSplit } from '../../catalog/split.js';
@@ -16,7 +19,10 @@ import {
 } from './entries.js';
 import type { Filter } from './query-options.js';
 
-/** Templates pass the weights of a split on to HAProxy, which accepts at most 256. */
+/**
+ * Caps the instance weights computed for a traffic split at 256, because consul-template setups
+ * pass them on to HAProxy, which accepts no more.
+ */
 const WEIGHTS = { maxWeight: 256 };
 
 const ENTRY_TEXT = {
@@ -32,7 +38,10 @@ type Catalog = Pick<CatalogState, 'services' | 'splits'>;
 
 const bodies = new BodyCache();
 
-/** /v1/health/service/NAME and /v1/catalog/service/NAME. */
+/**
+ * Returns the response body for /v1/health/service/NAME or /v1/catalog/service/NAME: the instances
+ * of one service.
+ */
 export function serviceBody(
   { instances, settings }: Pick<ServiceState, 'instances' | 'settings'>,
   { endpoint, tags, passingOnly }: Filter & { readonly endpoint: Endpoint },
@@ -55,7 +64,7 @@ function hasTags(instance: Instance, requiredTags: readonly string[]): boolean {
   return requiredTags.every((tag) => lowerCaseTags(instance).includes(tag));
 }
 
-/** /v1/health/state/STATE. */
+/** Returns the response body for /v1/health/state/STATE: all health checks in the given state. */
 export function checksBody({ services, splits }: Catalog, state: string, time: Clock) {
   return bodies.get(services, `checks ${state}`, () => {
     const listed = [...services]
@@ -65,7 +74,7 @@ export function checksBody({ services, splits }: Catalog, state: string, time: C
   });
 }
 
-/** /v1/catalog/services. */
+/** Returns the response body for /v1/catalog/services: every service name with its tags. */
 export function servicesBody({ services }: Catalog, time: Clock): Promise<Buffer> {
   return bodies.get(services, 'services', () => encodeInSlices(serializeServices(services), time));
 }
@@ -77,7 +86,8 @@ function* serializeServices(services: Catalog['services']): Generator<string> {
     const tags = new Set<string>();
     for (const instance of instances) {
       for (const tag of toConsulTags(instance)) tags.add(tag);
-      // Each instance counts towards the size of a slice.
+      // Yield an empty piece per instance, so that the encoder counts this work and lets the event
+      // loop run during a large service.
       yield '';
     }
     yield `${separator}${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
@@ -86,7 +96,9 @@ function* serializeServices(services: Catalog['services']): Generator<string> {
   yield '}\n';
 }
 
-/** /v1/catalog/nodes. */
+/**
+ * Returns the response body for /v1/catalog/nodes: one Consul node per distinct instance address.
+ */
 export function nodesBody({ services }: Catalog, time: Clock): Promise<Buffer> {
   return bodies.get(services, 'nodes', () => {
     const addresses = new Set([...services.values()].flat().map(({ address }) => address));

@@ -20,8 +20,8 @@ export const CONSUL_METADATA_TAG = 'consul';
 export interface ConsulMetadata {
   readonly id: string;
   /**
-   * The source address of the registration, which identifies its agent in Consul's terms. Empty if
-   * it was registered with a real Consul cluster.
+   * The IP address that sent the registration; it plays the role of the Consul agent. Empty if the
+   * instance was registered with a real Consul cluster rather than with Rollcall.
    */
   readonly from: string;
   readonly tags: readonly string[];
@@ -86,12 +86,18 @@ const parseMetadataCached = memoizeWeak((tags: Instance['tags']) => ({
   metadata: parseReservedTag<ConsulMetadata>(tags[CONSUL_METADATA_TAG], METADATA_FIELDS),
 }));
 
-/** Undefined if the instance was not registered by Consul's API, or its tag is malformed. */
+/**
+ * Returns the Consul metadata stored in the instance's tags, or undefined if the instance was not
+ * registered through the Consul API or the tag is malformed.
+ */
 export function getConsulMetadata({ tags }: Pick<Instance, 'tags'>): ConsulMetadata | undefined {
   return tags[CONSUL_METADATA_TAG] === undefined ? undefined : parseMetadataCached(tags).metadata;
 }
 
-/** The checks that members run for a registration, as `TtlCaller.checks`. */
+/**
+ * Serializes the HTTP and TCP checks that members run for a Consul registration, for use as
+ * `TtlCaller.checks`. Returns undefined if there are none.
+ */
 export function delegatedChecks({ probes }: ConsulMetadata): string | undefined {
   return probes && JSON.stringify(probes);
 }

@@ -58,7 +58,10 @@ export function parseWaitOptions(query: URLSearchParams, random: number): WaitOp
 }
 
 export interface Filter {
-  /** In lower case, sorted and distinct, so that equal filters share a cached response. */
+  /**
+   * Tags that an instance must have. They are lowercased, sorted and deduplicated, so that equal
+   * filters share a cached response.
+   */
   readonly tags: readonly string[];
   readonly passingOnly: boolean;
 }

@@ -38,7 +38,8 @@ export function parseJsonBody(text: string): JsonFields {
   try {
     value = JSON.parse(text);
   } catch {
-    // Reported below with a generic message, because the parser's error quotes part of the input.
+    // Ignore the JSON parse error, because its message quotes part of the input. `toJsonFields`
+    // then rejects the undefined value with a generic message.
   }
   return toJsonFields(value, 'the body');
 }

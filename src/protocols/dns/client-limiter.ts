@@ -28,8 +28,8 @@ export function parseIpRanges(text: string): readonly IpRange[] | undefined {
 }
 
 /**
- * The client to respond to, or the reason for rejecting its query. `silent` drops the query,
- * because sending REFUSED would cost as much as a response.
+ * The result of rate limiting a DNS query: the admitted client, `refused` (respond with REFUSED),
+ * or `silent` (drop the query, because even a REFUSED response costs as much as an answer).
  */
 export type Admission = DnsClient | 'refused' | 'silent';
 
@@ -52,7 +52,8 @@ const SECOND_MS = 1_000;
 export class DnsClientLimiter {
   readonly #ranges: readonly IpRange[];
   /**
-   * The clients seen in the current window. Its size is bounded by the number of packets received.
+   * The DNS clients seen in the current one-second rate limit window, by address. The map is
+   * cleared for each window, which bounds its size.
    */
   readonly #clients = new Map<string, DnsClient>();
   #windowEndsAtMs = 0;

@@ -8,7 +8,8 @@ export interface Target {
   readonly address: IpAddress;
   readonly port: number;
   /**
-   * The SRV weight, scaled for HAProxy: 256 times HAProxy's own weight, which ranges from 1 to 256.
+   * The SRV record weight. It is multiplied by 256, because HAProxy divides SRV weights by 256 to
+   * get its own server weights (1 to 256).
    */
   readonly weight: number;
 }
@@ -32,8 +33,9 @@ export function selectEndpoints(
 }
 
 /**
- * Returns the instances that match the selector. "first" and "primary" select a single instance
- * that clients rely on, so they never select a suspect.
+ * Returns the instances that match the selector label of a DNS name. "first" and "primary" each
+ * select one healthy instance, never one that has timed out, because clients rely on that single
+ * instance.
  */
 function filterBySelector(
   instances: readonly Instance[],
@@ -44,7 +46,8 @@ function filterBySelector(
   if (selector === 'first')
     return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
   if (selector !== 'primary') return instances.filter((instance) => hasTag(instance, selector));
-  // An instance that has lost the role may not know it yet, so the latest claim wins.
+  // If several instances are tagged as primary, choose the most recently updated one, because a
+  // former primary may not know yet that it has lost the role.
   const [first, ...others] = instances.filter(
     (instance) => isHealthy(instance) && instance.tags.role === 'primary',
   );

@@ -13,8 +13,8 @@ type Instances = readonly Instance[];
 
 export interface CachedService {
   /**
-   * The current instances; the array stays identical until something changes. Undefined if the
-   * service must be read again.
+   * The service's current instances. The same array object is returned until they change. Undefined
+   * if the cache entry is no longer valid and the service must be read again.
    */
   readonly instances: Instances | undefined;
 }
@@ -43,7 +43,8 @@ export class DnsServiceCache {
       this.#access,
       this.#catalogCache.watch(service, principal, () => {}),
     );
-    // The catalog cache may have replaced its entry with one that has not loaded yet.
+    // Do not cache the service if the new subscription has different instances than the caller
+    // read, for example because it has not finished loading.
     if (entry.instances !== instances) return void entry.stop();
     this.#entries.set(service, entry);
     return entry;
@@ -81,7 +82,8 @@ class CacheEntry implements CachedService {
     try {
       return this.#subscription.getState().instances;
     } catch {
-      // The subscription has closed. If the cause persists, the next read reports it.
+      // The catalog subscription has closed, so report a cache miss. If the cause persists, the
+      // uncached read reports the error.
       return undefined;
     }
   }

@@ -121,14 +121,19 @@ export class Zone {
     return reply;
   }
 
-  /** Resolves a name among the services that the client may read, so that it reveals no others. */
+  /**
+   * Resolves a DNS name using only the services that the client may read, so that the response does
+   * not reveal the existence of other services.
+   */
   #resolve(name: string, { identities }: Principal): ParsedName | 'absent' | 'denied' {
     const { serviceIndex, service: member } = this.#options;
     const mayRead = (service: string) =>
       member.access.allows(identities, 'read', servicePath(service));
     const parsedName = parseName(name, serviceIndex.filter(mayRead));
     if (parsedName !== undefined) return parsedName;
-    // `_web._tcp` and `canary.web` are authorized as `web`, also while it is not registered.
+    // If the name refers to a service that the client may read (`web` for `_web._tcp` or
+    // `canary.web`), report it as nonexistent rather than denied, even though that service is not
+    // registered.
     const find = (service: string) => (mayRead(service) ? service : undefined);
     if (parseName(name, { find, hasSuffix: () => false }) !== undefined) return 'absent';
     const denial = member.access.checkAccess(identities, 'read', servicePath(name));

@@ -1,7 +1,7 @@
 /**
  * Encodes the catalog as Eureka responses (all applications, one application or one instance) in
- * JSON and XML. Eureka clients verify a delta with a hash that only counts instances, so a delta
- * request also gets the full list, which is correct after any gap.
+ * JSON and XML. A delta request also gets the full list: Eureka clients verify a delta only by
+ * counting instances, so they could not reliably detect missed changes.
  */
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
@@ -59,14 +59,20 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
  */
 const DATA_CENTER_INFO_CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 
-/** Eureka's clients do not balance by weight. */
+/**
+ * Routing options for Eureka responses. Instance weights are not used, because Eureka clients do
+ * not balance by weight.
+ */
 const WEIGHTS = { maxWeight: 'none' } as const;
 
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
 const bodies = new BodyCache();
 
-/** All applications, encoded once for each revision and format. */
+/**
+ * Returns the Eureka response body that lists all applications. It is cached per revision and
+ * format.
+ */
 export function encodeApplications(
   {
     services,
@@ -88,7 +94,7 @@ export function encodeApplications(
   });
 }
 
-/** One application, encoded once for each revision and format. */
+/** Returns the Eureka response body for one application. It is cached per revision and format. */
 export function encodeApplication(
   { instances, settings }: Service,
   format: Format,
@@ -104,8 +110,8 @@ export function encodeApplication(
 }
 
 /**
- * Encodes one instance, even if its version receives no traffic and is omitted from the lists.
- * Returns undefined if it does not exist.
+ * Encodes one instance, even if a traffic split sends it no traffic and the lists therefore omit
+ * it. Returns undefined if the instance does not exist.
  */
 export function encodeInstance(
   { instances, settings }: Service,

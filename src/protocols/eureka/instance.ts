@@ -20,7 +20,9 @@ import { type EurekaBody, readNumber, readString } from './request-body.js';
 
 /** The reserved tag that holds `EurekaMetadata` as JSON. It is hidden from Eureka clients. */
 export const EUREKA_METADATA_TAG = 'eureka';
-/** The metadata key that marks a suspect. */
+/**
+ * The Eureka metadata key that marks an instance as suspect: it timed out but may still be alive.
+ */
 const SUSPECT_KEY = 'rollcall.suspect';
 const INT_MAX = 2 ** 31 - 1;
 /** The lease duration for a client that does not specify one. */
@@ -94,7 +96,10 @@ function getEurekaMetadata({ tags }: Pick<Instance, 'tags'>): EurekaMetadata {
   return parseReservedTag<EurekaMetadata>(tags[EUREKA_METADATA_TAG], METADATA_FIELDS) ?? {};
 }
 
-/** Java clients fail on the whole list if one number does not fit its `int` or `long` field. */
+/**
+ * Rounds a number up and clamps it to the range from 0 to `max`. Java Eureka clients reject the
+ * whole instance list if one number does not fit its `int` or `long` field.
+ */
 function toInteger(value: number, max = Number.MAX_SAFE_INTEGER): number {
   return Math.min(Math.max(Math.ceil(value), 0), max);
 }
@@ -140,7 +145,8 @@ export function toInstanceInfo(instance: Instance): EurekaInstanceInfo {
     ipAddr: eurekaFields.ipAddr ?? address,
     status: toEurekaStatus(instance),
     metadata: {
-      // Java clients read "@class" as the name of a class to load.
+      // Drop tags that start with "@", because Java clients would treat "@class" as the name of a
+      // class to load.
       ...Object.fromEntries(tags.filter(([name]) => !name.startsWith('@'))),
       ...(zone !== '' && { zone }),
       ...(weight !== 100 && { weight: `${weight}` }),
@@ -162,7 +168,10 @@ export function toInstanceInfo(instance: Instance): EurekaInstanceInfo {
   };
 }
 
-/** Returns whether the client's data has changed since the registration that is in the catalog. */
+/**
+ * Returns whether the stored registration is older than the client's own instance data, by
+ * comparing their `lastDirtyTimestamp` values.
+ */
 export function isOutdated(instance: Instance, dirtyAt: number): boolean {
   return dirtyAt > (getEurekaMetadata(instance).dirtyAt ?? Number.POSITIVE_INFINITY);
 }

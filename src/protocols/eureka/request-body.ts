@@ -34,7 +34,8 @@ function parseJson(text: string): EurekaBody {
     const body: unknown = JSON.parse(text);
     if (typeof body === 'object' && body !== null) return body as EurekaBody;
   } catch {
-    // Reported below with a generic message, because the parser's error quotes part of the input.
+    // Ignore the JSON parse error, because its message quotes part of the input. A generic error is
+    // thrown instead.
   }
   throw invalidArgument('the request body must be a JSON object or XML');
 }

@@ -41,7 +41,10 @@ function createResponse(format: Format, body: string | Buffer): CompatResponse {
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
-/** The service name under which readers of all services are recorded. */
+/**
+ * Pseudo service name that stands for all services. It is used to record clients that poll the
+ * whole catalog.
+ */
 const ALL_SERVICES = '';
 
 async function getApplications(
@@ -49,8 +52,8 @@ async function getApplications(
   { catalogCache, service, time }: CompatDeps,
 ): Promise<CompatResponse> {
   const catalog = await catalogCache.readAll({ identities: request.identities });
-  // Use a fixed polling interval, because the real one cannot be measured when several clients
-  // share an address.
+  // Record a fixed poll interval for Eureka clients, which determines how long draining instances
+  // wait. The real interval cannot be measured when several clients share an address.
   service.readers.recordPoll(ALL_SERVICES, EUREKA_PROPAGATION_MS);
   const format = negotiateFormat(request);
   return createResponse(format, await encodeApplications(catalog, format, time));
@@ -126,8 +129,8 @@ export function startEurekaServer(context: ProtocolContext): Promise<ProtocolSer
 }
 
 /**
- * How long a write may wait before it fails. Some clients never retry if they are rejected at
- * startup, and most time out after five seconds.
+ * Timeout for Eureka writes. It is as long as possible, because some clients never retry a
+ * registration that fails at startup, but below the five seconds after which most clients give up.
  */
 const WRITE_TIMEOUT_MS = 4_000;
 
@@ -163,8 +166,8 @@ export async function register(
 }
 
 /**
- * Handles a heartbeat. Only a 404 makes a client register again, and one client library does so
- * only if the response has no body.
+ * Handles a Eureka heartbeat. If the instance is unknown or outdated, responds with 404 and an
+ * empty body, which is the only response that makes all client libraries register again.
  */
 export function renew(
   request: CompatRequest,

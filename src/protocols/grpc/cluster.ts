@@ -75,7 +75,8 @@ function createMemberHandler(
  */
 const FORWARD_TIMEOUT_FRACTION = 1 / 2;
 /**
- * The forwarding timeout if the client sets no deadline. A member's diagnostics take two seconds.
+ * Timeout for a request forwarded to another member if the client sets no deadline. It allows for a
+ * diagnostics run, which can take two seconds.
  */
 const DEFAULT_FORWARD_TIMEOUT_MS = 2_500;
 

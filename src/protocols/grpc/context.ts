@@ -39,14 +39,20 @@ export interface GrpcContext {
   readonly backups: { inProgress: number };
   readonly snapshots: SnapshotQueue;
   readonly instances: EncodedInstanceCache;
-  /** The cache of services whose subscribers receive effective instances. */
+  /**
+   * Shared cache of service state, used for subscribers that receive instances with routing (such
+   * as traffic splits) already applied.
+   */
   readonly catalogCache: CatalogCache;
   readonly ticker: SharedTicker;
   readonly tokenAuthenticator: TokenAuthenticator;
   readonly diagnostics?: ProtocolContext['diagnostics'];
 }
 
-/** Creates the context, which lasts for one boot of the member. */
+/**
+ * Creates the gRPC adapter's shared context. A new one is created each time the member starts or
+ * restarts.
+ */
 export function createContext(
   options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls'> &
     Pick<ProtocolContext, 'logger' | 'ownerHash' | 'diagnostics'>,

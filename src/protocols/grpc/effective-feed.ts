@@ -1,8 +1,9 @@
 /**
- * Produces the messages for one subscriber of a service whose effective instances differ from the
- * registered ones. Routing needs the whole service, so the messages come from the cache shared by
- * all its subscribers (`CatalogCache`). The subscriber's own watch supplies only bookmarks and `live`.
- * Nothing is queued: a slow subscriber gets the difference between its view and the latest one.
+ * Produces the subscription messages for a service whose effective instances (after routing, such
+ * as a traffic split) differ from the registered ones. Routing needs the whole service, so the
+ * instances come from the cache that all subscribers share (`CatalogCache`). The subscriber's own
+ * watch supplies only progress and staleness notifications. Nothing is queued: a slow subscriber
+ * gets the difference between the list it last received and the latest one.
  */
 import type { ViewSubscription } from '../../api/cache/materializer.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
@@ -26,8 +27,8 @@ export interface FeedStart {
   readonly resync: boolean;
   readonly isEpochChanged: boolean;
   /**
-   * Set if the subscriber already has the registered instances at this revision, and so needs no
-   * snapshot of it.
+   * If set, the subscriber already has the unrouted instance list at this revision, so it needs
+   * only the differences instead of a snapshot.
    */
   readonly registeredAt?: number;
 }
@@ -35,14 +36,20 @@ export interface FeedStart {
 export class EffectiveFeed {
   readonly #filter: InstanceFilter | undefined;
   #service: ViewSubscription<ServiceState> | undefined;
-  /** Set until the first view is sent, and again after the view was dropped. */
+  /**
+   * Options for the next snapshot. Set until the first instance list is sent, and again when the
+   * subscriber needs a resync.
+   */
   #start: FeedStart | undefined;
-  /** The view that the subscriber will have once `#messages` is exhausted. */
+  /** The instance list that the subscriber will have after all pending messages are sent. */
   #view: EffectiveView | undefined;
   #messages: Iterator<Buffer> | undefined;
   #isInSnapshot = false;
   #settingsRevision: number | undefined;
-  /** The revision of a `live` message that has not been sent yet. */
+  /**
+   * Revision of the unsent `live` message, which tells the subscriber that its stream is no longer
+   * stale.
+   */
   #live: number | undefined;
   #isBookmarkDue = false;
   #isLoaded = false;
@@ -63,7 +70,10 @@ export class EffectiveFeed {
     this.#service?.stop();
   }
 
-  /** The subscriber's view if it is not the latest: only slow subscribers keep it in memory. */
+  /**
+   * The instance list last sent to the subscriber, if the service has changed since; otherwise
+   * undefined. It counts as memory held for a slow subscriber.
+   */
   get outdated(): EffectiveView | undefined {
     const view = this.#view;
     return view && view.lastChangeRevision !== this.#service!.getState().lastChangeRevision
@@ -72,8 +82,8 @@ export class EffectiveFeed {
   }
 
   /**
-   * Drops an outdated view, so that the subscriber gets a resync snapshot instead. Returns false if
-   * it cannot.
+   * Frees the outdated instance list kept for a slow subscriber, which then gets a resync snapshot
+   * instead of changes. Returns false if the list is current or a snapshot is being sent.
    */
   dropOutdatedView(): boolean {
     if (this.#isInSnapshot || this.outdated === undefined) return false;
@@ -147,8 +157,8 @@ export class EffectiveFeed {
   }
 
   /**
-   * Returns a pending `live` or bookmark message. Called once the subscriber has every change up to
-   * the cache's revision.
+   * Returns a pending message that confirms the subscriber is up to date (`live` or a bookmark), if
+   * any. Called once the subscriber has received every change up to the cache's revision.
    */
   #nextProgressMessage({ revision }: ServiceState): Buffer | undefined {
     if (this.#live !== undefined && this.#live <= revision) {

@@ -1,7 +1,7 @@
 /**
- * Reports the cluster epoch to every client, and rejects requests meant for another epoch, because
- * revisions are not comparable across epochs. The only cost per call is one header, which HTTP/2
- * header compression caches.
+ * Reports the cluster epoch (an ID that changes when the cluster is restored or recovered) to every
+ * client, and rejects requests meant for another epoch, because revisions are not comparable across
+ * epochs. The only cost per call is one header, which HTTP/2 header compression caches.
  */
 
 import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';

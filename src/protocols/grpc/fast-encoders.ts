@@ -151,8 +151,8 @@ export const FAST_TREE_OPERATIONS = {
 };
 
 /**
- * The frame size threshold. It is well below gRPC's default 4 MiB receive limit, leaving space for
- * one more item of any size.
+ * Size at which a stream frame is finished and a new one started. It is well below gRPC's default 4
+ * MiB receive limit, so the item that crosses the threshold always fits.
  */
 const FRAME_BYTES = 512 * 1024;
 

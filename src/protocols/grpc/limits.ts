@@ -12,8 +12,9 @@ export const CONNECTIONS_REFUSED_AT_ONCE_MAX = 64;
  */
 export const STALLED_STREAM_OPERATIONS_MAX = 2 * ATTACHMENT_REQUESTS_MAX;
 /**
- * Maximum number of principals per connection whose attachment is cached between unary calls (2 KB
- * each). A gateway multiplexes many principals.
+ * Maximum number of distinct client identities per gRPC connection whose request state is cached
+ * between unary calls (2 KB each). One connection can carry many identities, for example from a
+ * gateway.
  */
 export const CALLERS_PER_CONNECTION_MAX = 64;
 /**

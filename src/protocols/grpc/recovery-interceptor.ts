@@ -50,9 +50,9 @@ export function withRecovery(handler: AnyHandler, fault: FaultHandler): AnyHandl
 }
 
 /**
- * Stands in for a request that is not valid protobuf. This is a client error, not an internal one,
- * so the decoder returns it instead of throwing. Only handlers that read a stream of requests ever
- * see it.
+ * Placeholder that the request decoder returns, instead of throwing, for bytes that are not valid
+ * protobuf. This lets the call fail as a client error rather than an internal one. Only handlers of
+ * client streams receive it; other calls are rejected before their handler runs.
  */
 export class MalformedRequest {
   readonly error: RollcallError;

@@ -78,8 +78,8 @@ export function handleReflection(call: Call): void {
     if (totalBuffered >= BUFFERED_RESPONSES_MAX)
       return void call.emit('error', toCallStatus(SLOW_CLIENTS_ERROR));
     addBuffered(1);
-    // For an aborted call this callback runs after 'close', when the count has already been
-    // released.
+    // Decrement the buffered response count once the write completes, unless the call was aborted:
+    // its 'close' handler has then already reset the count.
     call.write(buildResponse(request), () => callBuffered > 0 && addBuffered(-1));
   });
   call.on('end', () => call.end());

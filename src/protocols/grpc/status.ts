@@ -75,8 +75,8 @@ export function toCallStatus(error: RollcallError, position = 0): CallStatus {
 }
 
 /**
- * Truncates the text and replaces lone surrogates. A status message is percent-encoded by a
- * function that throws on them.
+ * Makes a text safe for a gRPC status header: truncates it and replaces lone surrogates, on which
+ * percent-encoding would throw.
  */
 function toHeaderText(text: string): string {
   return text.slice(0, TEXT_CHARACTERS_MAX).replace(/\p{Surrogate}/gu, '�');

@@ -1,7 +1,7 @@
 /**
- * The sending side of a streaming call, with backpressure. It prepends the stream's preface to the
- * first message, counts the bytes that the kernel has not accepted yet, signals when the buffer has
- * drained, and ends the call exactly once with a status.
+ * The sending side of a streaming gRPC call, with backpressure. It counts the bytes that the kernel
+ * has not accepted yet, signals when the buffer has drained, and ends the call exactly once with a
+ * status. An optional preface (already encoded fields) is prepended to the first message.
  */
 import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
 import type { RollcallError } from '../../model/errors.js';
@@ -58,8 +58,8 @@ export class StreamWriter {
   }
 
   /**
-   * Returns the unsent bytes, or a value above the limit if the connection's send budget is
-   * exhausted.
+   * Returns the stream's unsent bytes, for backpressure. If the send buffer that all streams of the
+   * connection share is full, returns a value above the per-stream limit so that producers pause.
    */
   backpressureBytes(): number {
     const streamBytes = this.unsentBytes();
@@ -110,8 +110,8 @@ export class StreamWriter {
 }
 
 /**
- * Base class for a streaming call that forwards the deliveries of its own attachment until either
- * side closes it.
+ * Base class for a streaming call that has its own connection to the member's API (an
+ * `Attachment`), and forwards its responses and events to the client until either side closes.
  */
 export abstract class AttachedCall implements CallSink, LongCall {
   protected readonly context: GrpcContext;
@@ -141,8 +141,8 @@ export abstract class AttachedCall implements CallSink, LongCall {
   }
 
   /**
-   * Fails the call. The attachment is closed in a later event-loop iteration, because a sink must
-   * not call back into it.
+   * Fails the call. Its connection to the member's API is closed in a later event-loop iteration,
+   * because that API must not be called from inside one of its own callbacks.
    */
   fail(error: RollcallError): void {
     this.writer.fail(error);
@@ -153,7 +153,7 @@ export abstract class AttachedCall implements CallSink, LongCall {
     this.attachment.drained();
   }
 
-  /** Closes the attachment. Returns false if it was already closed. */
+  /** Closes this call's connection to the member's API. Returns false if it was already closed. */
   protected close(reason: 'peerClosed' | 'local'): boolean {
     if (!this.context.longCalls.delete(this)) return false;
     this.attachment.close(reason);

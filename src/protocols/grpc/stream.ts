@@ -1,8 +1,8 @@
 /**
- * A session stream. It receives batches of operations and sends one message of items per event-loop
- * iteration. The attachment guarantees ordering; this class tracks only pending IDs, the state
- * needed to respond, and limits. An invalid operation gets an error response; only a malformed
- * frame closes the stream.
+ * The bidirectional gRPC stream of a client session. It receives batches of operations, and sends
+ * the responses and events of each event-loop iteration as one message. The member's core
+ * guarantees their order; this class only tracks pending requests and enforces limits. An invalid
+ * operation gets an error response; only a malformed frame closes the stream.
  */
 import {
   CATALOG_OPERATIONS,
@@ -66,13 +66,13 @@ export class SessionStream extends AttachedCall {
     const sourceAddress = getPeerAddress(call);
     this.#sourceAddress = sourceAddress;
     this.#caller = {
-      // Computed lazily because it is rarely needed: most sessions have a name and register
-      // nothing.
+      // Resolve the client's address lazily. It is needed only as a default session label or
+      // instance address, which most sessions never use.
       get address() {
         return resolveClientAddress(sourceAddress, context.service);
       },
-      // The client supplies the registration time, because a retried request must encode to the
-      // same bytes.
+      // Use no default registration time. The client must supply it, so that a retried request
+      // encodes to the same bytes.
       registeredAt: 0,
     };
     call.on('data', (frame: wire.StreamRequest | MalformedRequest) => this.#onFrame(frame));
@@ -229,8 +229,8 @@ export class SessionStream extends AttachedCall {
   }
 
   /**
-   * Records the filter of a watch that starts after this response. It may replace an earlier watch
-   * with the same ID.
+   * Stores the instance filter of a watch that has just started successfully, replacing that of any
+   * earlier watch with the same ID.
    */
   #recordWatchFilter(
     { id, type }: SuccessDelivery | FailureDelivery,
@@ -259,12 +259,15 @@ export class SessionStream extends AttachedCall {
 }
 
 /**
- * Validates the client's acknowledgements. It may acknowledge only requests sent on this stream or
- * applied before it attached. A client that acknowledges more has mixed up its sessions, and would
- * lose results that it still needs.
+ * Validates the sequence numbers that a session's client acknowledges. It may acknowledge only
+ * requests that it sent on this stream or that were applied before the stream attached to the
+ * session. A client that acknowledges more has mixed up its sessions, and the server would discard
+ * results that it still needs.
  */
 export class AckValidator {
-  /** The highest seq sent or known to be applied. */
+  /**
+   * The highest request sequence number that the client has sent or that is known to be applied.
+   */
   #seq = 0;
   #acked = 0;
   #isAttached = false;
@@ -278,7 +281,10 @@ export class AckValidator {
     return this.#validate();
   }
 
-  /** Records the last applied seq, which is known only once the session is attached. */
+  /**
+   * Records the sequence number of the session's last applied request, which becomes known when the
+   * stream attaches to the session.
+   */
   recordAttach(lastSeq: number): RollcallError | undefined {
     this.#isAttached = true;
     this.recordSent(lastSeq);
@@ -303,7 +309,10 @@ interface OperationSpec<Message> {
     envelope: wire.StreamOperation,
   ) => OperationRequest | RollcallError;
   readonly toResponse?: ResponseBuilder<unknown>;
-  /** The response field that carries the result. Without one, the response is just "done". */
+  /**
+   * The field of the response message that carries this operation's result. If omitted, the
+   * response only confirms completion.
+   */
   readonly field?: keyof wire.OperationResponse;
 }
 
@@ -376,8 +385,8 @@ export interface ResponseContext {
   readonly operation: StreamOperationSpec;
   readonly responseState: unknown;
   /**
-   * Set if the operation was invalid. A skip command consumes its seq, and this error is its
-   * response.
+   * The error to respond with if the operation was invalid. A no-op command is still written in its
+   * place, so that the session's sequence numbers have no gap.
    */
   readonly validationError: RollcallError | undefined;
 }
@@ -395,8 +404,8 @@ function addFastResponse(
 ): boolean {
   if (delivery.type === 'outcome') {
     const { id, outcome, revision } = delivery;
-    // The response to a draining instance also includes how long to wait, so it needs the generic
-    // encoder.
+    // Skip the fast encoder for an instance update (a `set` outcome with response state), because
+    // its response also includes the drain wait time.
     if (outcome.type === 'set' && responseState !== undefined) return false;
     if (outcome.type === 'set') frames.addSet(id, outcome, revision);
     else if (outcome.type === 'created') frames.addCreated(id, outcome, revision);

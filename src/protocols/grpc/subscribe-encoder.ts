@@ -30,12 +30,14 @@ const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {
   leave: wire.ChangeType.LEAVE,
 };
 
-/** The reader shared by all subscribers that have no filter. */
+/**
+ * The translator from node events to instance changes that all subscribers without a filter share.
+ */
 const UNFILTERED_READER = new InstanceEventTranslator();
 const unfilteredCache = new WeakMap<EventBatch, readonly Buffer[]>();
 /**
- * The last encoded bookmark. It is cached because all subscribers on a member get the same one,
- * twice a second.
+ * The last encoded bookmark (a message confirming progress up to a revision). It is cached because
+ * all subscribers on a member get the same one, twice a second.
  */
 let lastBookmark: { readonly revision: Revision; readonly bytes: Buffer } | undefined;
 
@@ -146,7 +148,9 @@ const encodeInstance = memoizeWeak((instance: Instance) =>
   codec('Instance').encode(toInstanceMessage(instance)),
 );
 
-/** Returns the end index of the message that starts with the item at `from`. */
+/**
+ * Returns the exclusive end index of the chunk that starts at `startIndex` and fills one message.
+ */
 function findChunkEnd<T>(
   items: readonly T[],
   from: number,
@@ -158,7 +162,10 @@ function findChunkEnd<T>(
   return end;
 }
 
-/** A snapshot of effective instances. Each instance is encoded once for all subscribers. */
+/**
+ * Encodes a snapshot of a service's instances after routing is applied, in chunks. Each instance is
+ * encoded once for all subscribers.
+ */
 export function* encodeEffectiveSnapshot(
   instances: readonly Instance[],
   flags: SnapshotFlags,
@@ -172,13 +179,19 @@ export function* encodeEffectiveSnapshot(
   } while (from < instances.length);
 }
 
-/** The messages that have been encoded so far, by the index of their first change. */
+/**
+ * Returns the cache of encoded messages for a list of instance changes, keyed by the index of each
+ * message's first change.
+ */
 const getEncodedChunks = memoizeWeak(
   (_: readonly InstanceChange[]) =>
     new Map<number, { readonly end: number; readonly bytes: Buffer }>(),
 );
 
-/** Changes of effective instances. Each message is encoded once for all subscribers. */
+/**
+ * Encodes changes to a service's instances after routing is applied, in chunks. Each message is
+ * encoded once for all subscribers.
+ */
 export function* encodeEffectiveChanges(
   changes: readonly InstanceChange[],
   coalesced: boolean,

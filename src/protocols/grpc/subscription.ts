@@ -1,12 +1,13 @@
 /**
- * One Catalog.Subscribe call. It accepts every delivery immediately, however slowly the client
- * reads. Anything that the connection cannot take is coalesced in the feed, whose size is bounded
- * by the size of the service rather than the number of changes. When the member's total buffer
- * exceeds its limit, buffered changes are dropped in favor of a resync snapshot, and subscribers
- * with nothing to drop are disconnected.
+ * One Catalog.Subscribe call. It accepts every update immediately, however slowly the client reads.
+ * Updates that the connection cannot take are coalesced in a buffer, whose size is bounded by the
+ * number of instances rather than the number of changes. When the member's total buffer exceeds its
+ * limit, buffered changes are dropped in favor of a resync snapshot, and subscribers with nothing
+ * to drop are disconnected.
  *
- * Events are forwarded one by one as long as the effective instances equal the registered ones,
- * which needs no copy of the service. Once they differ, the call continues with an EffectiveFeed.
+ * While routing (such as a traffic split) leaves the registered instances unchanged, events are
+ * forwarded one by one, which needs no copy of the service. Otherwise the call switches to an
+ * `EffectiveFeed`, which sends the instances with routing applied.
  */
 
 import { parseInstanceFilter, validateServiceName } from '../../api/catalog.js';
@@ -48,7 +49,10 @@ export function subscribe(context: GrpcContext, call: Call): RollcallError | und
   return undefined;
 }
 
-/** The request of a subscriber that receives effective instances. */
+/**
+ * The service, filter and identity of a subscriber for which the server applies routing (such as
+ * traffic splits) to the instances.
+ */
 interface SubscriptionTarget {
   readonly service: string;
   readonly filter: InstanceFilter | undefined;
@@ -58,7 +62,10 @@ interface SubscriptionTarget {
 interface SubscriptionOptions {
   readonly feed: SubscriptionBuffer<Buffer>;
   readonly watch: WatchStart;
-  /** Undefined if the client applies splits itself. */
+  /**
+   * The subscription for which the server applies routing, or undefined if the client applies
+   * traffic splits itself.
+   */
   readonly target: SubscriptionTarget | undefined;
 }
 
@@ -73,8 +80,9 @@ function createServiceWatch(path: string, start: WatchStart['start']): WatchStar
 const viewRefCounts = new WeakMap<EffectiveView, number>();
 
 /**
- * Adjusts a view's reference count. Returns the view's size for the first and last reference and 0
- * otherwise, so that a shared view is counted once.
+ * Adjusts the reference count of an instance list that slow subscribers retain. Returns the list's
+ * length when the first reference is added or the last removed, and 0 otherwise, so that a shared
+ * list is counted once.
  */
 function adjustViewRefCount(view: EffectiveView | undefined, step: 1 | -1): number {
   if (view === undefined) return 0;
@@ -87,11 +95,20 @@ class Subscription extends AttachedCall {
   readonly #feed: SubscriptionBuffer<Buffer>;
   readonly #watch: WatchStart;
   readonly #target: SubscriptionTarget | undefined;
-  /** Takes over from `#feed`, after the messages that are waiting there. */
+  /**
+   * The feed of instances with routing applied, set once routing affects the service. It replaces
+   * `#feed` after the messages buffered there are sent.
+   */
   #effective: EffectiveFeed | undefined;
-  /** The revision that the client resumed from; infinite if its list began with a snapshot here. */
+  /**
+   * The revision from which the client resumed its subscription, or Infinity if it received a
+   * snapshot on this call.
+   */
   #resumedFrom: number;
-  /** The client has, or is about to get, the registered instances as of the last delivery. */
+  /**
+   * True if the client has, or is about to receive, the complete unrouted instance list as of the
+   * last update.
+   */
   #hasRegistered = false;
   /** This subscription's share of the instances buffered on the member. */
   #bufferedCount = 0;
@@ -131,7 +148,10 @@ class Subscription extends AttachedCall {
     this.#flush();
   }
 
-  /** Switches to effective instances unless the delivery can be passed on as it is. */
+  /**
+   * Switches this subscription to sending instances with routing applied if routing (such as a
+   * traffic split) now affects the service.
+   */
   #checkRouting(delivery: Delivery): void {
     const target = this.#target;
     const isSnapshot = delivery.type === 'snapshot';
@@ -150,7 +170,8 @@ class Subscription extends AttachedCall {
     this.#effective = effective;
     const live = this.#feed.stop();
     if (live !== undefined) effective.handleDelivery({ type: 'live', revision: live });
-    // Deferred because a sink must not call back into its attachment.
+    // Open the feed in a later event-loop iteration, because the member's API must not be called
+    // from inside one of its own callbacks.
     this.context.deps.defer(() => {
       this.#openEffectiveFeed(effective, target).catch((error: unknown) => this.#failWith(error));
     });
@@ -180,7 +201,10 @@ class Subscription extends AttachedCall {
     return isSettingsOnly ? { ...start, registeredAt: revision } : start;
   }
 
-  /** Always 0, because this call buffers in its feed instead of applying backpressure. */
+  /**
+   * Always returns 0, because a subscription coalesces updates in its own buffer instead of
+   * applying backpressure to the member.
+   */
   override unsentBytes(): number {
     return 0;
   }
@@ -231,8 +255,8 @@ class Subscription extends AttachedCall {
   }
 
   /**
-   * Queues a snapshot request. It is submitted in a later event-loop iteration, because a sink must
-   * not call back into its attachment.
+   * Queues a request for a snapshot of the service. It is submitted in a later event-loop
+   * iteration, because the member's API must not be called from inside one of its own callbacks.
    */
   #requestSnapshot(start: 'snapshot' | 'epochChanged' = 'snapshot'): void {
     if (this.#isSnapshotPending) return;

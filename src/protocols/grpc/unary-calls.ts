@@ -1,7 +1,7 @@
 /**
  * Handles unary gRPC calls. Calls on one connection with the same identities and namespace share
- * one caller object. Callers are closed with their connection; above the per-connection limit, an
- * idle one is evicted.
+ * one `UnaryCaller`, which batches their requests. These objects are closed with their connection;
+ * above the per-connection limit, an idle one is evicted.
  */
 
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
@@ -78,8 +78,8 @@ export class UnaryCallerPool {
 }
 
 /**
- * Evicts the oldest caller, or moves it to the back if it is busy. Callers exceed the limit only
- * while they have open calls.
+ * Evicts the connection's oldest `UnaryCaller` if it is idle, and otherwise moves it to the back of
+ * the eviction order. The per-connection limit is therefore exceeded only while calls are open.
  */
 function evictOldestIfIdle(connectionCallers: Map<string, UnaryCaller>): void {
   const [first] = connectionCallers;
@@ -100,11 +100,10 @@ export interface UnaryCallerDeps extends CallContext {
 }
 
 /**
- * The attachment shared by all unary calls of one client on one connection. Calls that arrive in
- * the same event-loop iteration are submitted as one batch, and responses are written in slices so
- * that a burst does not delay other clients. While the client is not reading, its reads are paused
- * and nothing is buffered for them. At the limit of pending calls, a call is rejected before
- * anything is proposed.
+ * Submits the unary calls of one client on one connection to the member. Calls that arrive in the
+ * same event-loop iteration are submitted as one batch, and responses are written in slices so that
+ * a burst does not delay other clients. While the client is not consuming responses, its read
+ * requests are paused. At the limit of pending calls, a new call is rejected without effect.
  */
 class UnaryCaller implements CallSink, CallerInfo {
   readonly #deps: UnaryCallerDeps;
@@ -162,8 +161,8 @@ class UnaryCaller implements CallSink, CallerInfo {
   }
 
   /**
-   * Always 0: responses to writes are small and each has a waiting call, so they are never held
-   * back.
+   * Always returns 0, so that the member never holds back responses to writes: they are small, and
+   * a call is waiting for each.
    */
   unsentBytes(): number {
     return 0;
@@ -255,8 +254,8 @@ function sendResponse(
 ): string {
   const rejection = getRejection(delivery);
   if (rejection !== undefined) return fail(reply, rejection.error, rejection.position);
-  // When a client that read nothing disconnects, its paused reads resume. Skip encoding their
-  // responses, which can be a megabyte each.
+  // Skip encoding the response if the call has ended. When a stalled client disconnects, all its
+  // paused reads complete at once, and each response can be a megabyte.
   if (call.isOver) return 'OK';
   const response = operation.toResponse(
     delivery as SuccessDelivery,

@@ -84,8 +84,8 @@ function textLength({ action, actor, reason }: Override): number {
 }
 
 /**
- * Encodes a delivery as WatchResponses. Returns an empty list if watches do not carry that kind of
- * delivery, or the filter excludes all of it.
+ * Encodes a watch update as WatchResponse messages. Returns an empty list if the update is not of a
+ * kind that watches report, or if the filter excludes all its events.
  */
 export function encodeWatchResponses(delivery: Delivery, filter?: SharedFilter): readonly Buffer[] {
   switch (delivery.type) {

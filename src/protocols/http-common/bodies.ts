@@ -10,7 +10,10 @@ import {
 } from '../../model/limits.js';
 import { HTTP_CACHED_BODIES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR } from './limits.js';
 
-/** Concatenates lazily produced texts, and yields to the event loop after each slice of them. */
+/**
+ * Concatenates lazily produced strings into a buffer, yielding to the event loop after every
+ * HTTP_INSTANCES_AT_ONCE_MAX strings.
+ */
 export async function encodeInSlices(
   texts: Iterable<string>,
   time: Pick<Time, 'defer'>,
@@ -47,9 +50,10 @@ interface Entry {
 }
 
 /**
- * Caches encoded bodies by the immutable list they were built from, and by a key for the format and
- * filter. They are garbage-collected with the list. Clients choose the filters, so the bodies of
- * one list are limited in number and size; the oldest is evicted first.
+ * Caches encoded response bodies by the immutable instance list they were built from, and by a key
+ * for the format and filter. The bodies are garbage-collected with the list. Because clients choose
+ * the filters, the bodies cached for one list are limited in number and size; the oldest is evicted
+ * first.
  */
 export class BodyCache {
   readonly #getEntries = memoizeWeak((_: object) => new Map<string, Entry>());

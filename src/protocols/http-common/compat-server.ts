@@ -123,7 +123,8 @@ async function close(
     await new Promise<void>((resolve) => void time.after(CLOSE_POLL_MS, resolve));
   }
   for (const socket of connections.keys()) socket.destroy();
-  // This stops the server's own connection-checking timer.
+  // Close the HTTP server, although it never listened, to stop its internal timer that checks
+  // connection timeouts.
   server.close();
 }
 
@@ -268,7 +269,8 @@ class CompatDispatcher {
     query: URLSearchParams,
   ): Promise<Pick<CompatRequest, 'identities' | 'address'>> {
     const { error: admissionError, authenticatedIdentities, keep } = this.clients.get(socket)!;
-    // The connection was rejected on admission, so no token can help.
+    // If the connection itself was rejected when it was accepted, fail the request with that error
+    // without checking its token.
     if (admissionError !== undefined) throw admissionError;
     const address = unmapIpv4(socket.remoteAddress ?? '');
     const authorization = this.#api.getAuthorization({ headers, query });
@@ -306,8 +308,8 @@ class CompatDispatcher {
     const length = Buffer.byteLength(bytes);
     if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
       await this.#responseScheduler.waitOrReject(length);
-    // Pace blocking queries that share a body, because they all resume together when it has been
-    // encoded.
+    // Spread the responses to blocking queries over several event-loop iterations, because all
+    // queries that share a body resume at once when it has been encoded.
     else if (hasWaited) await this.#responseScheduler.wait(length);
     outgoing.writeHead(status, {
       ...headers,

@@ -33,7 +33,8 @@ export class HostCheck {
     { headers, socket }: Pick<IncomingMessage, 'headers' | 'socket'>,
     identities: readonly string[],
   ): RollcallError | undefined {
-    // Over TLS a browser has compared the name with the member's certificate.
+    // Skip the Host check for TLS connections, because the browser has already verified the host
+    // name against the member's certificate.
     if ('encrypted' in socket) return undefined;
     if (identities.some((identity) => !identity.startsWith('ip:'))) return undefined;
     const name = parseHostName(headers.host ?? '');

@@ -27,7 +27,10 @@ import {
   HTTP_WAITING_MAX,
 } from './limits.js';
 
-/** The minimum cost of a response in the byte budget of one event-loop iteration. */
+/**
+ * Minimum number of bytes that a response is charged against the per-iteration send budget. This
+ * limits how many small responses are sent in one event-loop iteration.
+ */
 const RESPONSE_COST_MIN = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;
 
 /**

@@ -109,7 +109,10 @@ export class HttpAuthenticator {
       .find((session) => session !== undefined);
   }
 
-  /** Cookies are not scoped by port, so the name differs for each member and each HOST:PORT. */
+  /**
+   * Returns the name of the web UI's session cookie. It differs for each member and each HOST:PORT,
+   * because browsers do not scope cookies by port.
+   */
   cookieName({ headers }: RequestHead): string {
     const { clusterEpoch, self } = this.#service.status();
     const scope = JSON.stringify([clusterEpoch.clusterId, self.name, headers.host]);
@@ -159,17 +162,17 @@ export function localOnlyError(action: string): RollcallError {
 const PROXY_HEADERS = /^(forwarded|via|x-real-ip|x-forwarded-.*)$/;
 
 /**
- * Returns whether the request came through a proxy. Some proxies add no headers, but are the only
- * clients that still use HTTP/1.0.
+ * Returns whether the request came through a proxy, judging by forwarding headers or the use of
+ * HTTP/1.0. Some proxies add no headers, but only proxies still use HTTP/1.0.
  */
 function isProxied({ headers, httpVersion }: RequestHead): boolean {
   return httpVersion === '1.0' || Object.keys(headers).some((name) => PROXY_HEADERS.test(name));
 }
 
 /**
- * Returns whether the request may come from a foreign web page, judging by Host, Origin and
- * Referer. A non-local Host is suspect: any domain can be pointed at this member, and another
- * address belongs to a proxy.
+ * Returns whether the request may come from a foreign web page, judging by its Host, Origin and
+ * Referer headers. A Host that is not local also counts as foreign, because it indicates DNS
+ * rebinding or a proxy.
  */
 function isForeignOrigin({ headers, socket }: RequestHead): boolean {
   const { host = '', origin, referer } = headers;
@@ -207,8 +210,8 @@ function isLocalHostHeader(
 }
 
 /**
- * Returns the address at which the client reached this member, for example commands shown to the
- * user.
+ * Returns the address at which the client reached this member, for use in the sample commands shown
+ * to the user.
  */
 export function getDisplayAddress(url: string): string {
   const { protocol, host } = new URL(url);

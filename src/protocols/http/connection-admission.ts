@@ -1,8 +1,8 @@
 /**
- * Reserves connection slots for liveness probes, so that a member at its connection limit is not
- * restarted by its supervisor. A connection that requests anything else moves to the regular client
- * slots. So does the oldest idle connection when the probe slots overflow, because in a burst of a
- * thousand clients none has sent a request yet.
+ * Admission control for HTTP connections. New connections start in slots reserved for liveness
+ * probes, so that a member at its connection limit is not restarted by its supervisor. A connection
+ * moves to a regular client slot when it requests anything else. When the probe slots overflow, the
+ * oldest connection is moved too, because in a burst of new clients none has sent a request yet.
  */
 
 import type { Socket } from 'node:net';

@@ -28,17 +28,24 @@ const HEADERS = {
   'x-accel-buffering': 'no',
 };
 
-/** Text that is encoded once for all clients that receive it. Both fields share their bytes. */
+/**
+ * Event text that is encoded once for all clients that receive it, both plain and with HTTP/1.1
+ * chunk framing. The two buffers share the same memory.
+ */
 export interface EncodedText {
   readonly plain: Buffer;
   /** The same text, framed as an HTTP/1.1 chunk. */
   readonly chunk: Buffer;
 }
 
-/** `text` must not be empty: an empty chunk ends the response. */
+/**
+ * Encodes event text for sending to many clients. `text` must not be empty, because an empty HTTP
+ * chunk ends the response.
+ */
 export function encodeText(text: string): EncodedText {
   const framed = frameChunk(text);
-  // Not from the buffer pool: a cached event would retain a whole slab of it.
+  // Allocate outside Node's shared buffer pool, because a cached event would otherwise keep a whole
+  // pool slab in memory.
   const chunk = Buffer.alloc(Buffer.byteLength(framed), framed);
   return { plain: chunk.subarray(chunk.indexOf('\n') + 1, -2), chunk };
 }
@@ -69,7 +76,10 @@ export class EventStream {
   readonly #connection: HttpChannel;
   /** The stream that events are written to after the headers have been sent. */
   #sink: Writable;
-  /** Whether the sink is the socket of a chunked response, so that the framing is done here. */
+  /**
+   * Whether events are written directly to the socket of a chunked HTTP/1.1 response, in which case
+   * this class must add the chunk framing itself.
+   */
   #framesChunks = false;
   readonly #deps: EventStreamDeps;
   readonly #quotaKey: string;
@@ -149,7 +159,8 @@ export class EventStream {
     if (!this.#response.headersSent) this.#open();
     // An empty chunk would end the response.
     if (this.isOver || text === '') return;
-    // Drop the pending ID, since the event being written has its own.
+    // Discard the event ID that was waiting for the next heartbeat, because the event being written
+    // carries its own ID.
     this.#pendingIdLine = '';
     if (this.#sink.write(this.#frame(text))) return;
     if (!this.#isFull) {
@@ -169,8 +180,9 @@ export class EventStream {
   }
 
   /**
-   * Returns the unsent bytes, which the service uses for backpressure. The result is pushed over
-   * the limit when the member's total send buffer is exhausted.
+   * Returns the unsent bytes of this stream, for backpressure. When the member's total send buffer
+   * is exhausted, returns a value above the per-connection limit so that no more events are
+   * produced.
    */
   unsentBytes(): number {
     if (!this.#isFull) return 0;
@@ -212,8 +224,9 @@ export class EventStream {
   }
 
   /**
-   * Over HTTP/1.1 the response is chunked. Without chunks, some clients wait until their read buffer
-   * is full: see findings/requests-buffers-unchunked-streams.sh.
+   * Sends the response headers and starts the stream. Over HTTP/1.1 it uses chunked encoding,
+   * because some clients otherwise hold back events until their read buffer is full (see
+   * findings/requests-buffers-unchunked-streams.sh).
    */
   #open(): void {
     const { httpVersion, httpVersionMajor } = this.#response.req;
@@ -221,8 +234,9 @@ export class EventStream {
     if (httpVersion !== '1.1') this.#response.removeHeader('transfer-encoding');
     this.#response.writeHead(200, isHttp2 ? HEADERS : { ...HEADERS, connection: 'close' });
     this.#response.flushHeaders();
-    // The response would frame each event anew for each client, in four writes, so it is bypassed.
-    // That is not possible behind a pipelined request: until its turn it has no socket.
+    // Write directly to the connection, because ServerResponse would add chunk framing to each
+    // event separately for every client, in four writes. A pipelined request that is still waiting
+    // for its turn has no socket, and must use the response object.
     this.#sink = this.#response.socket ? this.#connection : this.#response;
     this.#framesChunks = this.#sink !== this.#response && this.#response.chunkedEncoding === true;
     this.#sink.on('drain', () => this.#onDrain());
@@ -246,8 +260,8 @@ export class EventStream {
     if (hasTokenExpired || access.rulesVersion !== this.#policyVersion)
       return this.fail(reconnectError());
     if (!this.#isFull) return this.write(`${this.#pendingIdLine}: alive\n\n`);
-    // Check for a stall here, because an HTTP/2 connection may still be read for other streams and
-    // never time out.
+    // Detect a stalled client here instead of relying on the socket timeout, which never fires on
+    // an HTTP/2 connection whose other streams are still active.
     const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
     if (isStuck && this.#deps.sendBufferBudget.share < this.#unsentBytes)
       this.#connection.destroy();

@@ -45,8 +45,8 @@ export class Http2Adapter {
 
   accept(socket: Socket): void {
     if (socket.destroyed) return;
-    // An HTTP/1.1 client that half-closes may still read. An HTTP/2 client could no longer send
-    // flow-control updates, so treat it as disconnected.
+    // Disallow half-closed sockets for HTTP/2. A client that has closed its sending side can no
+    // longer send flow-control updates, so it is treated as disconnected.
     socket.allowHalfOpen = false;
     this.#server.once('session', (session) => {
       this.#connections.set(session, new Http2Connection(session, socket, this.#time));

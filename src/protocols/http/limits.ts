@@ -58,5 +58,8 @@ export const HTTP_REQUEST_MS_MAX = 30_000;
 export const UI_SESSIONS_MAX = 1_000;
 /** A session of the web UI expires after this long without a request or an open stream. */
 export const UI_SESSION_IDLE_MS_MAX = 30 * 60_000;
-/** A session of the web UI expires this long after sign-in, whatever its use: one shift. */
+/**
+ * Maximum lifetime of a web UI session after sign-in, even if it stays active: one eight-hour work
+ * shift.
+ */
 export const UI_SESSION_MS_MAX = 8 * 3_600_000;

@@ -83,7 +83,10 @@ export function withoutPrefix(url: string): string {
   return UNPREFIXED_PATH.test(url) ? url : url.replace(PROXY_PREFIX, '');
 }
 
-/** The client behind each connection, needed for any request other than a health probe. */
+/**
+ * The authenticated identities or admission error of each accepted connection, by socket. Used to
+ * authenticate every request except health probes.
+ */
 const acceptedConnections = new WeakMap<Socket, AcceptedConnection>();
 /** Plaintext connections that have not been counted in metrics yet. */
 const uncountedPlaintext = new WeakSet<Socket>();
@@ -152,8 +155,8 @@ export function createRoutes(
   const app = new Hono<HttpEnv>();
   const fault = createFaultHandler(context.logger);
   app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : fault(error)));
-  // Health probes need no authentication: they may have no certificate, and they reveal nothing
-  // else.
+  // Health probes need no authentication, because a prober may have no credentials and the
+  // responses reveal only the member's health.
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
     const { hasQuorum, isQuarantined, isCorrupt } = service.status();
@@ -221,13 +224,15 @@ function createAuthMiddleware(
       acceptedConnections.get(socket) ?? {};
     const sendError = isForMetrics ? plainTextError : problemResponse;
     if (DOT_SEGMENT.test(request.url!)) return sendError(c, invalidArgument(DOT_SEGMENT_MESSAGE));
-    // The connection was rejected on admission, so no token can help.
+    // If the connection itself was rejected when it was accepted, fail the request without checking
+    // its token.
     if (connectionError !== undefined)
       return sendError(c, new RollcallError('DENIED', connectionError.message));
     const client = await authenticator.identify(request, authenticatedIdentities);
     if (client instanceof RollcallError) return sendError(c, client);
     const needsReadCheck = isForMetrics || (await hasNoRole(service, client));
-    // A client without a role gets 401 under any host name, so that the UI offers to sign in.
+    // Check permissions before the Host header, so that a client without a role gets 401 under any
+    // host name and the web UI offers to sign in.
     const denial = needsReadCheck ? checkReadAll(service, client) : undefined;
     const error = denial ?? hostCheck.validate(request, client.identities);
     if (error !== undefined) return sendError(c, error);
@@ -240,8 +245,8 @@ function createAuthMiddleware(
 }
 
 /**
- * Returns whether the client has no role. It catches up first, because the client may have just
- * been granted one through another member.
+ * Returns whether the client has no role. Before answering true, it waits until this member's
+ * access rules are current, because the role may just have been granted through another member.
  */
 async function hasNoRole({ access }: Service, { identities }: HttpClient): Promise<boolean> {
   if (access.hasNoRole(identities))

@@ -44,7 +44,10 @@ export class UiSessions {
     this.#clock = clock;
   }
 
-  /** `quotaKey` is the principal that the session counts against (`holderOf`). */
+  /**
+   * Opens a web UI session and returns its secrets. `quotaKey` identifies the user whose share of
+   * the session limit it counts against.
+   */
   open(authorization: string, quotaKey: string): SessionSecrets {
     this.#evictIfFull();
     const secrets = { cookie: createSecret(), key: createSecret() };

@@ -30,13 +30,14 @@ import { RequestProcessor } from './request-processor.js';
 
 /** A client's socket, or a substitute for one. */
 export interface ZooKeeperTransport {
-  /** The client's IP address. `peer` is the same address with the port. */
+  /** The client's IP address, without the port. */
   readonly address: string;
   /**
    * The client's authenticated identities other than its address, in ACL format, such as
    * "x509:CN=web".
    */
   readonly authenticatedIdentities: readonly string[];
+  /** The client's IP address and port. */
   readonly peer: string;
   readonly localPort: number;
   write(bytes: Uint8Array): void;
@@ -64,7 +65,7 @@ function isPrepared(delivery: Delivery): boolean {
  * have negative ones.
  */
 const UNUSED_ID = 0;
-/** A connection that has sent no request by then is closed. */
+/** A new ZooKeeper connection is closed if it has not completed its handshake within this time. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 export class ZooKeeperConnection implements OpenConnection, Sink {
@@ -89,7 +90,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
    * eviction.
    */
   #isAuthorized = false;
-  /** Deliveries that wait behind a response that is still being encoded. */
+  /** Responses and events that are queued behind a large response that is still being encoded. */
   #deferredDeliveries: Delivery[] = [];
   /** Writes the response to a four-letter word, after which the connection closes. */
   #fourLetterWriter: FourLetterWriter | undefined;
@@ -195,8 +196,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   }
 
   /**
-   * Defers the remaining deliveries. A long child list takes several event-loop iterations to
-   * encode, and later deliveries must wait behind it.
+   * Postpones the remaining responses and events to the next event-loop iteration. A long child
+   * list takes several iterations to encode, and everything after it must wait to preserve the
+   * order.
    */
   #deferDeliveries(rest: Delivery[]): void {
     this.#deferredDeliveries = rest;
@@ -223,8 +225,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
         this.#isClosing = delivery.cause !== 'closed';
         return;
       case 'snapshot':
-        // The client fell behind the event history. When it reconnects, it reports the last zxid it
-        // saw.
+        // A watch snapshot means that the client fell behind the event history, which ZooKeeper's
+        // protocol cannot express. Close the connection; the client reconnects with the last zxid
+        // it saw.
         this.#isClosing = true;
         return;
       case 'bookmark':
@@ -242,7 +245,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     if (client !== 'ending') this.#acceptClient(client);
   }
 
-  /** Processes received frames for as long as the client is allowed to continue. */
+  /** Processes the received frames until none are left or backpressure stops the connection. */
   #advance(): void {
     if (this.#isClosing) return;
     try {
@@ -363,8 +366,8 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   }
 
   /**
-   * Schedules further processing in a later event-loop iteration, because the service must not be
-   * called from its own deliveries.
+   * Schedules further request processing for a later event-loop iteration, because the member's API
+   * must not be called from inside one of its own callbacks.
    */
   #scheduleAdvance(): void {
     const processor = this.#processor;
@@ -425,9 +428,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   }
 
   /**
-   * Closes a new session whose client never authenticated, since anyone may open one in order to
-   * authenticate. A session that was in use before access rules were enforced is kept: its client
-   * reconnects, and services depend on it.
+   * Closes a newly opened session whose client never gained a role. Any client may open a session,
+   * because ZooKeeper clients authenticate afterwards. An existing session is kept, because it may
+   * predate the enforcement of access rules and still own registrations.
    */
   #closeUnusedSession(): void {
     const client = this.#client;

@@ -16,8 +16,8 @@ export interface OpenConnection {
   readonly watcher: WatcherStats;
   resetCounts(): void;
   /**
-   * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
-   * has not.
+   * Fires the client's data watches on these paths. Used when the adapter changes the data that it
+   * presents for a node (such as the `enabled` flag) without any change in the tree.
    */
   notifyDataChanged(paths: readonly string[], revision: Revision): void;
   end(): void;
@@ -81,17 +81,16 @@ export class TrafficStats {
 }
 
 /**
- * Extra time, after a member reports itself stale, before its connections are closed. A client that
- * loses its connection loses its locks or stops working, so a machine that was merely busy for two
- * seconds must not cause that. ZooKeeper waits ten seconds.
+ * How long to wait, after this member has lost contact with the leader, before closing its
+ * ZooKeeper connections. A disconnected client may lose its locks or stop working, so a two-second
+ * pause must not cause a disconnect. ZooKeeper itself waits ten seconds.
  */
 const STALE_GRACE_MS = 1_500;
 
 /**
- * Closes connections while this member has no confirmed leader, so that their clients move
- * elsewhere. It waits briefly first, because a member that was only paused needs time to hear from
- * its leader. A slow connection may learn late that the member has recovered; it stays open in the
- * meantime.
+ * Closes ZooKeeper connections while this member has no confirmed leader, so that their clients
+ * move to another member. It waits briefly first, because a member that was only paused needs time
+ * to hear from its leader. Connections stay open if the member has recovered by then.
  */
 export class StaleConnectionCloser {
   readonly #canServe: () => boolean;

@@ -1,13 +1,13 @@
 /**
- * Sets `enabled: false` in the nodes of instances that must not receive traffic, because clients
- * that read those nodes, such as Curator, honor no other signal. This covers instances drained by
- * an operator and those that `catalog/routing.ts` excludes. The tree keeps the data that each
- * server wrote, and the server's own session reads that unchanged, because it may register again
- * with what it reads.
+ * Sets `enabled: false` in the data that ZooKeeper clients read for instances that must not receive
+ * traffic, because clients such as Curator honor no other signal. This covers instances drained by
+ * an operator and those that `catalog/routing.ts` excludes. The stored data is not modified. The
+ * instance's own session reads it unchanged, because it may register again with the data that it
+ * reads.
  *
  * One watch on the catalog finds the services in which routing can disable an instance: those with
- * a split, an instance of weight 0, or a restored instance. Only these are decoded and kept in
- * memory.
+ * a traffic split, an instance of weight 0, or an instance restored from a backup. Only those
+ * services are decoded and kept in memory.
  */
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
@@ -29,7 +29,7 @@ type Notify = (paths: readonly string[], revision: Revision) => void;
 
 type Update = Extract<Delivery, { readonly type: 'snapshot' | 'events' }>;
 
-/** A service that needs routing, or once did. */
+/** A service in which routing can, or once could, disable instances for ZooKeeper clients. */
 class TrackedService {
   readonly path: string;
   readonly routing = new ServiceRouting();
@@ -37,7 +37,10 @@ class TrackedService {
   watch = 0;
   /** Whether `routing` has all of the service's instances. */
   isLoaded = false;
-  /** Whether a client read one of the instances before routing was applied to it. */
+  /**
+   * Whether a client read one of the service's instances while they were still loading, and so may
+   * have missed an `enabled: false` flag.
+   */
   wasReadEarly = false;
   /**
    * The minimum `mzxid` reported for the service's instances. It is raised on routing changes,
@@ -128,7 +131,10 @@ export class CuratorEnabledFlag implements CallSink {
     return 0;
   }
 
-  /** Disabled instances stay disabled until new watches have loaded their services. */
+  /**
+   * Restarts the catalog watches after a failure. Instances that were disabled stay disabled until
+   * the new watches have reloaded their services.
+   */
   fail(): void {
     const { deps } = this.#context;
     const failedAttachment = this.#attachment;
@@ -177,7 +183,9 @@ export class CuratorEnabledFlag implements CallSink {
   #apply(service: TrackedService, revision: Revision): void {
     if (!service.isLoaded) return;
     const paths = service.routing.update();
-    // A client that read early may have cached different data under this same revision.
+    // If a client read an instance while the service was loading, report a higher revision. The
+    // client may have cached the unadjusted data under the current one, and would ignore the
+    // update.
     const changed = service.wasReadEarly ? revision + 1 : revision;
     service.wasReadEarly = false;
     this.#scheduleRelease(service);
@@ -203,7 +211,8 @@ export class CuratorEnabledFlag implements CallSink {
     const watch = ++this.#lastWatch;
     service.watch = watch;
     this.#byWatch.set(watch, service);
-    // Deferred because a sink must not call back into its attachment.
+    // Start the watch in a later event-loop iteration, because the member's API must not be called
+    // from inside one of its own callbacks.
     this.#context.deps.defer(() => {
       if (service.watch === watch) this.#watch(watch, path, 'children');
     });
@@ -249,8 +258,9 @@ function withMinRevision(stat: NodeStat, revision: number): NodeStat {
 }
 
 /**
- * Returns the node as a drained instance. Clients treat the same revision as the same data, so it
- * never reports the revision that the node will have when the override is removed.
+ * Returns the node of a drained instance with `enabled: false`. Its reported revision is chosen to
+ * differ from the one that the node will have once the drain ends, because clients assume that the
+ * same revision means the same data.
  */
 function markDrained(node: TreeNode, { revision }: Override): TreeNode {
   const { stat } = node;

@@ -87,11 +87,12 @@ export class Handshake {
   }
 
   /**
-   * Handles the result of opening or resuming the session. Returns undefined if the connection
-   * should close; a client that should try another member gets no response. A lagging member has
-   * caught up once it applies the attach entry, which is later than anything a client can have seen
-   * in this cluster. So a client with a higher zxid saw it in another cluster, and its session is
-   * closed ('ending'), because its assumptions are unknown.
+   * Handles the result of opening or resuming the session. Returns the accepted client, undefined
+   * if the connection should close, or 'ending' if the session is being closed first.
+   *
+   * A session is closed if its client has seen a zxid above the revision of the entry that resumed
+   * it. That entry is newer than anything the client can have seen in this cluster, so the zxid
+   * comes from another cluster and the client's state cannot be trusted.
    */
   handleResult(delivery: Delivery): AcceptedClient | 'ending' | undefined {
     if (delivery.type !== 'outcome') return undefined;

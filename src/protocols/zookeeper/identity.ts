@@ -14,8 +14,8 @@ import type { ZooKeeperRequest } from './jute/messages.js';
 type AuthRequest = Extract<ZooKeeperRequest, { readonly type: 'auth' }>;
 
 /**
- * The result of a rejected authentication. It cannot be confused with an identity, which always has
- * a scheme.
+ * Sentinel that `authenticate` returns for a rejected auth request. It cannot be confused with an
+ * identity, which always has the form "scheme:id".
  */
 export const REFUSED = 'refused';
 
@@ -69,9 +69,10 @@ function toDigestId(credential: Uint8Array): string {
 }
 
 /**
- * Backoff against password guessing. Any user and password are accepted, and a client learns
- * whether they were right from what it may then do. So a client that tries different passwords for
- * the same user waits longer each time, while one that keeps using the same password never waits.
+ * Backoff against password guessing. ZooKeeper's digest authentication accepts any user and
+ * password, and a client learns whether they were right from what it is then allowed to do. A
+ * client that tries different passwords for the same user therefore waits longer each time, while
+ * one that keeps using the same password never waits.
  */
 export class PasswordThrottle {
   /** The identity derived from the most recent password, keyed by source address and user. */

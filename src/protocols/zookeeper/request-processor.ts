@@ -68,8 +68,8 @@ interface PendingRequest {
   readonly bytes: number;
   readonly startedMs: number;
   /**
-   * The error code of a request that is already rejected and only waits for its turn to respond, or
-   * OK.
+   * OK, or the ZooKeeper error code if the request was rejected on arrival. A rejected request
+   * stays queued so that responses keep their order.
    */
   readonly code: number;
   readonly watch: PendingWatch | undefined;
@@ -204,8 +204,8 @@ export class RequestProcessor {
   }
 
   /**
-   * Submits the queued requests. They are never retried, so their results are acknowledged at once
-   * and need not be retained.
+   * Submits the queued requests to the member. ZooKeeper requests are never retried, so their
+   * results are acknowledged immediately and the session does not retain them for deduplication.
    */
   submit(): void {
     this.state.watches.stopUnusedFeeds(this.#batch);
@@ -443,8 +443,8 @@ class ClientState {
   }
 
   /**
-   * Writes the events for changes to the paths in one chunk, and returns the query for the next
-   * chunk, if any.
+   * Continues restoring a reconnecting client's watches: writes the events that it missed for one
+   * chunk of paths, and returns the query for the next chunk, if any.
    */
   continueRestore(delivery: RequestResult, requests: Request[]): Query | undefined {
     const restorer = this.#restorer!;
@@ -460,8 +460,8 @@ class ClientState {
   }
 
   /**
-   * Responds to a request about the adapter's own state, and returns the result code. Returns
-   * undefined for any other request.
+   * Responds to a request about the client's identities or watches, which the adapter handles
+   * itself, and returns the result code. Returns undefined for any other request.
    */
   respondLocally(
     reply: ReplyContext,

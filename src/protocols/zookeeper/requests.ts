@@ -39,8 +39,8 @@ const NO_VERSION = 0x7fff_ffff;
 
 const EMPTY_QUERY: Query = { type: 'batch', queries: [] };
 /**
- * Replaces an invalid operation in a multi, so that earlier operations are still checked but
- * nothing is applied.
+ * A version check that always fails. It replaces an invalid operation in a ZooKeeper multi, so that
+ * earlier operations are still checked but nothing is applied.
  */
 const ALWAYS_FAILING_CHECK: TransactOperation = { kind: 'check', path: '/', version: NO_VERSION };
 
@@ -79,7 +79,8 @@ export function translateRequest(
 }
 
 /**
- * Creates a read that fetches nothing. It keeps a locally known response in order with the others.
+ * Creates a read that fetches nothing. It is submitted for a request that the adapter answers
+ * itself, so that the response stays in order with those of other requests.
  */
 export function createNoOpRead(position: RequestPosition): ReadRequest {
   return createRead(EMPTY_QUERY, position);

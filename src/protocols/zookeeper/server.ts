@@ -26,8 +26,8 @@ export async function startZooKeeperServer(context: ProtocolContext): Promise<Pr
   );
   const listener = await listenForClients(context, {
     name: 'zookeeper',
-    // ZooKeeper clients cannot parse an error before they have a session, so the reason is only
-    // logged.
+    // Close a rejected connection without a response, because ZooKeeper clients cannot parse an
+    // error before they have a session.
     onConnection: (client) => {
       if (client.error === undefined) attachSocket(factory, client, slowClients);
       else client.socket.destroy();
@@ -64,7 +64,7 @@ function attachSocket(
     slowClients.untrack(socket);
     connection.drained();
   });
-  // Ignore the error: the 'close' event follows.
+  // Ignore socket errors, because the 'close' event that follows cleans up the connection.
   socket.on('error', () => {});
   socket.once('close', () => {
     slowClients.untrack(socket);

@@ -1,7 +1,8 @@
 /**
- * Tracks the instances of one service that routing excludes from traffic although their own state
- * allows it. Instances that routing cannot tell apart form a group, and routing is applied to the
- * groups, so the cost of a change does not depend on the size of the service. Has no side effects.
+ * Tracks the instances of one service that routing (such as a traffic split) excludes from traffic
+ * although they are healthy. Instances with the same routing attributes form a group, and routing
+ * is computed per group, so the cost of a change does not depend on the size of the service.
+ * Performs no I/O.
  */
 import {
   effectiveInstances,
@@ -21,7 +22,8 @@ interface Group {
 }
 
 /**
- * Returns whether, even without a split, this instance's traffic depends on the other instances.
+ * Returns whether this instance receives traffic only as a fallback, when no better instance
+ * exists: it has weight 0 or was restored from a backup.
  */
 export function isConditional({ weight, restored }: Routable): boolean {
   return weight === 0 || restored === true;
@@ -36,7 +38,10 @@ export class ServiceRouting {
   /** The paths that may have changed since the last `update`. */
   readonly #dirtyPaths = new Set<string>();
 
-  /** Whether a change of one instance can disable or enable another. */
+  /**
+   * Whether routing must be tracked for this service, because a change to one instance can disable
+   * or enable another.
+   */
   get isNeeded(): boolean {
     if (this.#split !== undefined) return true;
     return [...this.#groups.values()].some(({ sample }) => isConditional(sample));
@@ -100,7 +105,8 @@ export class ServiceRouting {
       if (isDisabled === this.#disabled.has(path)) continue;
       if (isDisabled) this.#disabled.add(path);
       else this.#disabled.delete(path);
-      // An instance that has left or failed already produces its own event.
+      // Report only instances that are still candidates for traffic. One that has left or failed
+      // already triggers its own watch event.
       if (group !== undefined) changed.push(path);
     }
     this.#dirtyPaths.clear();
@@ -117,8 +123,8 @@ export class ServiceRouting {
 }
 
 /**
- * Returns whether ZooKeeper clients would call the instance if it were the only one. They cannot
- * call a suspect that timed out, because its node is hidden or disabled.
+ * Returns whether ZooKeeper clients would send traffic to the instance if it were the only one. A
+ * timed-out instance never qualifies, because they see its node as missing or disabled.
  */
 function isCandidate(instance: Routable): boolean {
   if (instance.suspect === true && instance.restored !== true) return false;

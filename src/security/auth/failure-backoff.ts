@@ -8,8 +8,8 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import { AUTH_FAILURES_TRACKED_MAX } from '../../model/limits.js';
 
 /**
- * Number of failed logins that are rejected without delay. This allows for typos, and for the
- * servers of a service whose token was revoked.
+ * Number of failed logins that are rejected without a backoff delay. It allows for a few typos, or
+ * for several servers that still present a revoked token.
  */
 export const FAILURES_BEFORE_BACKOFF = 10;
 /**
@@ -18,8 +18,8 @@ export const FAILURES_BEFORE_BACKOFF = 10;
  */
 export const FAILURE_DECAY_MS = 5_000;
 /**
- * Default maximum delay for a failed login. It is short enough for a user who is changing a
- * password.
+ * Default maximum delay before a failed login is rejected. It is kept short, so that a user who
+ * retries with an outdated password does not wait long.
  */
 export const FAILURE_WAIT_MS_MAX = 2_000;
 const FIRST_WAIT_MS = 50;

@@ -139,8 +139,8 @@ export class JwtAuthenticator {
   }
 
   /**
-   * Limits concurrent verifications: any client can present tokens, and the member's log writes
-   * share the same thread pool.
+   * Queues a JWT signature verification, so that only a few run at once. Unauthenticated clients
+   * can trigger them, and they use the same thread pool as the member's log writes.
    */
   #enqueueVerification<T>(verify: () => Promise<T>): Promise<T> {
     const queueIndex = this.#verificationCount++ % this.#verifyQueues.length;
@@ -192,8 +192,8 @@ export class JwtAuthenticator {
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return undefined;
       const { message } = error as Error;
-      // jose validates claims only after the signature, so these two errors imply a valid
-      // signature.
+      // The `jose` library validates claims only after the signature, so an expiry or claim error
+      // implies that the signature was valid.
       const isSigned =
         error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed;
       return isSigned

@@ -28,8 +28,8 @@ export interface TokenAuthenticatorOptions {
     whenRulesCurrent(callback: () => void): void;
   };
   /**
-   * SHA-256 hash of the owner token in the member's data directory. Omitted if there is no owner
-   * token.
+   * SHA-256 hash of the owner token: a local admin token that the member writes to its data
+   * directory at startup. Omitted if there is none.
    */
   readonly ownerHash?: string | undefined;
   readonly metrics: { loginFailed(): void };
@@ -56,8 +56,8 @@ interface LoginAttempt extends RemoteClient {
 }
 
 /**
- * The result is a promise for a JWT that is not cached and for invalid tokens; otherwise it is
- * synchronous.
+ * The identity that a bearer token proves, or the authentication error. It is a promise for an
+ * uncached JWT or an invalid token, and synchronous otherwise.
  */
 export type AuthenticationResult =
   | TokenIdentity
@@ -69,8 +69,8 @@ const NO_HASH = Buffer.alloc(32);
 type ParsedToken = NonNullable<ReturnType<typeof parseToken>>;
 
 /**
- * Maximum delay before an invalid token is rejected. Clients abandon a member that does not respond
- * for 450 ms, and would then never see the error.
+ * Maximum backoff delay before an invalid token is rejected. It must stay below 450 ms, after which
+ * clients give up on an unresponsive member and would never see the error.
  */
 const REJECTION_DELAY_MS_MAX = 300;
 const BEARER_PREFIX = /^bearer +/i;

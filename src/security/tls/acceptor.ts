@@ -1,7 +1,7 @@
 /**
- * TLS termination for inbound connections. The handshake never decides whether a peer is trusted,
- * because a rejection inside TLS tells neither side the reason. The handshake always completes, and
- * certificates are validated afterwards, when the error can be reported to both sides.
+ * TLS termination for inbound connections. The handshake is allowed to complete even for an
+ * untrusted certificate, and the certificate is validated afterwards. Rejecting it during the
+ * handshake would not tell either side the reason.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';

@@ -198,9 +198,9 @@ function checkAuthorities(
 }
 
 /**
- * Checks that the certificate chains to one of the trusted CAs. All members share one CA bundle, so
- * a member that would not trust itself has the wrong file. If that file were deployed to all
- * members at once, no peer connection could be reestablished.
+ * Checks that the member's own certificate chains to one of its trusted CAs. All members share one
+ * CA bundle, so a failure means that the bundle is wrong. Deploying it to all members would prevent
+ * them from reconnecting to each other.
  */
 function checkTrusted(
   [leaf, ...intermediates]: readonly X509Certificate[],

@@ -2,7 +2,7 @@
  * Hot reloading of TLS credentials. The files may be replaced at any time: by rename, in place, or
  * by a Kubernetes symlink swap. They are polled every few seconds, because file system
  * notifications miss some of these cases. Invalid files are rejected: the old credentials stay in
- * use, and the error is logged and exposed as `problem`.
+ * use, and the error is logged and exposed as `reloadError`.
  */
 
 import type { Logger } from '../../lib/environment.js';
@@ -16,8 +16,8 @@ import {
 import type { MemberIdentity } from './uri-identity.js';
 
 /**
- * Fraction of the certificate's lifetime that remains when expiry warnings start. Renewal normally
- * happens after two thirds, so by then it has been forgotten.
+ * Expiry warnings start when this fraction of the certificate's lifetime remains. Certificates are
+ * normally renewed with a third of their lifetime left, so a warning means that renewal was missed.
  */
 const EXPIRY_WARNING_FRACTION = 0.1;
 const EXPIRY_WARNING_INTERVAL_MS = 86_400_000;

@@ -51,6 +51,6 @@ export function sniffProtocol(
   socket.once('close', () => clearTimeout(timer));
   socket.on('error', destroySocket);
   socket.on('data', onData);
-  // A socket that was sniffed before is paused.
+  // Resume the socket, which an earlier `sniffProtocol` call may have paused.
   socket.resume();
 }

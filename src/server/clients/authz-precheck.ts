@@ -1,9 +1,8 @@
 /**
- * Authorization precheck for writes before they enter the Raft log. It covers large writes that
- * would be denied, which would waste every member's disk, and changes to the access rules. The
- * local RBAC state may be stale, so a small no-op barrier is proposed in place of the write, and
- * the write is checked again once the barrier is applied. Later requests on the same connection
- * wait meanwhile.
+ * Authorization precheck for writes before they enter the Raft log. It covers changes to the access
+ * rules, and large writes that would be denied and so waste every member's disk. Because the local
+ * RBAC state may be stale, the member first proposes a no-op entry (a barrier) and checks the write
+ * once that is applied. Later requests on the same connection wait meanwhile.
  */
 
 import { decodeWith } from '../../codec/byte-buffer.js';
@@ -64,18 +63,25 @@ const BARRIER_SENDER: Sender = {
   identities: [],
 };
 /**
- * How long to wait for the barrier, which cannot be applied without a quorum. After that, the write
- * is proposed as is and authorized when it is applied.
+ * How long a write's authorization precheck waits for a no-op log entry (barrier) to bring the
+ * local state up to date, which requires a quorum. After that, the write is proposed anyway and
+ * authorized when it is applied.
  */
 const BARRIER_TIMEOUT_MS = 1_000;
 
 export class AuthzPrecheck {
   readonly #deps: AuthzPrecheckDeps;
-  /** The requests whose barrier was applied or timed out. */
+  /**
+   * For each write that has waited for a no-op log entry (barrier) before its authorization check,
+   * whether that entry was applied or timed out.
+   */
   readonly #barrierResults = new WeakMap<Request, 'applied' | 'late'>();
-  /** For each connection, the requests queued behind a write that is waiting for its barrier. */
+  /**
+   * For each connection, the requests queued behind a write whose authorization check is waiting
+   * for the local state to catch up.
+   */
   readonly #queuedRequests = new Map<ClientConnection, Request[]>();
-  /** Total size of all waiting writes, in bytes. */
+  /** Total size, in bytes, of the writes that are waiting for an authorization precheck. */
   bytes = 0;
 
   constructor(deps: AuthzPrecheckDeps) {
@@ -83,8 +89,9 @@ export class AuthzPrecheck {
   }
 
   /**
-   * Returns true if an earlier write of the connection is waiting for its barrier. The request is
-   * then queued and resubmitted later, or rejected if the queue is full.
+   * Queues the request and returns true if an earlier write on the same connection is still waiting
+   * for its authorization precheck. The request is resubmitted later, or rejected if the queue is
+   * full.
    */
   queueIfBlocked(connection: ClientConnection, request: Request): boolean {
     if (this.#queuedRequests.size === 0 || request.type === 'touch') return false;
@@ -138,8 +145,8 @@ export class AuthzPrecheck {
   }
 
   /**
-   * Cheap first check that avoids decoding the body when rules are not enforced. A namespace can
-   * deny some clients in any mode.
+   * Returns whether the sender could be denied at all: access rules are enforced, or it may not use
+   * the namespace. This cheap check avoids decoding the write in the common case.
    */
   #canBeDenied({ namespace, identities }: Sender): boolean {
     const { tree } = this.#deps.state;
@@ -199,8 +206,9 @@ interface AuthzRecheckDeps extends Pick<AuthzPrecheckDeps, 'clock' | 'host'> {
 }
 
 /**
- * Timeout of the barrier read, which needs a quorum. After that, the local state decides. It is
- * short because clients abandon a member that does not respond for 450 ms.
+ * Timeout of the linearizable read that brings the local access rules up to date before a client is
+ * denied. After that, the possibly stale rules decide. It is short because clients abandon a member
+ * that does not respond for 450 ms.
  */
 const RECHECK_TIMEOUT_MS = 200;
 /**
@@ -227,15 +235,18 @@ export function createAuthzRecheckQueue({ clock, reads, host }: AuthzRecheckDeps
   let count = 0;
   return {
     /**
-     * Calls `recheck` once, after the next barrier read, or immediately if too many calls are
-     * already waiting.
+     * Calls `recheck` once the local access rules are known to be up to date, or immediately if too
+     * many calls are already waiting.
      */
     enqueue(recheck: () => void): void {
       if (count >= UNAUTHORIZED_CALLS_MAX) return recheck();
       count++;
       waiting.push(recheck);
     },
-    /** Starts one barrier read for all waiting rechecks. Called once per session tick. */
+    /**
+     * Starts one linearizable read, after which all waiting authorization rechecks run. Called once
+     * per session tick (100 ms).
+     */
     tick(): void {
       if (waiting.length === 0) return;
       const rechecks = waiting;

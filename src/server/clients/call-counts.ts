@@ -1,6 +1,7 @@
 /**
- * The recent calls to each service, summed over the cluster. A caller reports to one member, and
- * members exchange their counts in their status messages, so reading a sum needs no request.
+ * Cluster-wide counts of recent requests and failures for each service. Each client reports its
+ * calls to one member, and members exchange their counts in periodic status messages, so any member
+ * can compute the total locally.
  */
 import type { CallWindow } from '../../catalog/service-health.js';
 import type { Clock } from '../../lib/environment.js';
@@ -24,15 +25,18 @@ export class ClusterCallCounts {
     this.#deps = deps;
   }
 
-  /** This member's counts for its status message, as of the last `refresh`. */
+  /**
+   * The per-service request and failure counts that this member sends to its peers, as of the last
+   * `refresh`.
+   */
   get shared(): readonly CallCount[] {
     return this.#sharedCounts;
   }
 
   /**
-   * Recomputes the counts to share. If not all services fit, those with the most failures in the
-   * whole cluster are kept: without this member's successful calls, the other members would
-   * overestimate their error rate.
+   * Recomputes the per-service call counts that this member sends to its peers. If not all services
+   * fit, it keeps those with the most failures cluster-wide, because peers would overestimate their
+   * error rate without this member's successful calls.
    */
   refresh(): void {
     const { calls } = this.#deps;

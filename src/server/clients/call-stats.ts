@@ -59,10 +59,11 @@ const MINUTE_MS = 60_000;
 const OTHER_INSTANCES_ID = '';
 
 /**
- * Measured memory overhead of one statistics cell (excluding its name and histogram buckets), and
- * of each bucket.
+ * Measured memory overhead of the statistics entry for one service or instance, excluding its name
+ * and histogram buckets.
  */
 const CELL_BYTES = 250;
+/** Measured memory overhead of each latency histogram bucket. */
 const BUCKET_BYTES = 12;
 
 /** The client that sends a call report. */
@@ -202,7 +203,10 @@ export class CallStatsStore {
     return { requests, failures, windowMs };
   }
 
-  /** The full names of the services that have `recent` calls. */
+  /**
+   * Returns the namespace-qualified names of the services with reported calls in this minute or the
+   * previous one.
+   */
   recentServices(): readonly string[] {
     return [...new Set(this.#recentMinutes().flatMap(({ services }) => [...services.keys()]))];
   }
@@ -223,8 +227,8 @@ export class CallStatsStore {
   }
 
   /**
-   * Checks the `report` permission. The authorizer logs denials; for a split service they are also
-   * counted, for `rollout status`.
+   * Returns whether the client may report call results for this service. If the service has a
+   * traffic split, denials are counted so that `rollout status` can show them.
    */
   #authorize(
     { identities }: ReportingClient,
@@ -488,9 +492,9 @@ interface SplitStatsEntry {
 }
 
 /**
- * Call statistics for the old and new version of split services, per reporter. Invariant: only
- * calls made under the current traffic split are counted, and nothing is stored for a service that
- * is not split.
+ * Call statistics for the old and new version of each service that has a traffic split, per
+ * reporting client identity. Invariant: only calls made under the current split percentage are
+ * counted, and nothing is stored for a service without a split.
  */
 class SplitCallStats {
   readonly #state: State;
@@ -502,8 +506,9 @@ class SplitCallStats {
   }
 
   /**
-   * Returns false if there is no room for another identity. A shared overflow row would let an
-   * identity count twice: by name on one member, and in that row on another.
+   * Adds a client's call report to the statistics of the service's traffic split. Returns false if
+   * the limit on reporting identities is reached. Extra identities are not merged into an overflow
+   * row, because one could then be counted twice when the members' statistics are combined.
    */
   add(
     qualifiedName: string,
@@ -526,9 +531,10 @@ class SplitCallStats {
   }
 
   /**
-   * The identity that a report counts for. Under enforced rules it is the credential that has the
-   * `report` grant, so that further credentials and source addresses add no reporters. All clients
-   * that have the grant only by address, or as `anonymous`, count as one.
+   * Returns the identity to which a client's call report is attributed in canary analysis. When
+   * access rules are enforced, it is the credential that has the `report` permission, so one client
+   * cannot pose as many by changing its address. Clients that have the permission only by IP
+   * address or as `anonymous` share one identity.
    */
   #getReporterIdentity({ identities, quotaKey }: ReportingClient, qualifiedName: string): string {
     const { rbac } = this.#state.tree;
@@ -576,7 +582,7 @@ class SplitCallStats {
     return entry;
   }
 
-  /** Drops the entries of services that are no longer split. */
+  /** Drops the statistics of services that no longer have a traffic split. */
   prune(): void {
     for (const qualifiedName of this.#services.keys()) this.#getCurrentEntry(qualifiedName);
   }

@@ -85,7 +85,10 @@ export function createClientSubsystem(
     ticker,
     callCounts,
     connections: connections as ReadonlySet<ClientConnection>,
-    /** Connection host for the member's internal requests, which have no client. */
+    /**
+     * The connection handler, exposed so that the member can submit its own internal requests
+     * without a real client.
+     */
     host,
     attach(options: AttachOptions, sink: Sink): ClientConnection {
       const openedAtMs = clock.nowMs();
@@ -114,7 +117,10 @@ export function createClientSubsystem(
   };
 }
 
-/** Creates what a member derives from the catalog and from the call reports of its clients. */
+/**
+ * Creates the read models that a member derives from the service catalog and from clients' call
+ * reports: instance counts, routing, call statistics and service health.
+ */
 function createCatalogViews(deps: ClientsDeps, authorizer: ReadAuthorizer) {
   const { state, clock } = deps;
   const counts = new InstanceCounts(state);
@@ -173,7 +179,10 @@ export class ConnectionFlusher {
     this.#pending.delete(connection);
   }
 
-  /** The connections that have pending deliveries or have made progress. */
+  /**
+   * The client connections that are queued to be flushed, because they have messages to send or can
+   * accept more.
+   */
   get due(): Iterable<ClientConnection> {
     return this.#pending;
   }
@@ -190,7 +199,8 @@ export class ConnectionFlusher {
     const hadCapacity = connection.hasCapacity;
     connection.flush(nowMs);
     if (connection.isBlocked) return;
-    // Send one page per iteration. The next one follows unless the send buffer is full by then.
+    // A lagging watch gets one page of missed events per event-loop iteration. Queue the connection
+    // again if it is still behind or has reads waiting.
     const isBehind = connection.laggingCount > 0;
     const hasPendingReads = (isLagging || !hadCapacity) && connection.workCount > 0;
     if (isBehind || hasPendingReads) this.add(connection);
@@ -220,8 +230,9 @@ export interface ConnectionTickerDeps {
 const MEMBER_ADDRESSES_WAIT_MS = 2_000;
 
 /**
- * Periodic work for client connections. On every tick, it fails requests whose deadline has passed.
- * On every session tick, it sends STALE or LIVE, member addresses, bookmarks and keepalives.
+ * Periodic work for client connections. On every Raft tick, it fails requests whose deadline has
+ * passed. Every 100 ms, it sends clients keepalives, member addresses, watch progress notifications
+ * (bookmarks), and whether this member's data is STALE or LIVE.
  */
 export class ConnectionTicker {
   readonly #deps: ConnectionTickerDeps;
@@ -240,7 +251,10 @@ export class ConnectionTicker {
     this.#startedMs = deps.clock.nowMs();
   }
 
-  /** Tells a new connection immediately if this member is not confirmed by a leader. */
+  /**
+   * Sends a STALE notice to a new connection right away if this member has had no recent contact
+   * with a leader.
+   */
   onConnect(connection: ClientConnection, nowMs: number): void {
     this.#isStale = this.#computeIsStale(nowMs);
     if (this.#isStale) this.#sendStaleness(connection, nowMs);
@@ -268,9 +282,9 @@ export class ConnectionTicker {
   }
 
   /**
-   * After a rule change, disconnects clients that may no longer watch, so that they do not keep
-   * trusting a stale view. While rules are not yet enforced, the denial is only reported, because a
-   * client that only watches sends no requests and would otherwise go unnoticed.
+   * After the access rules change, disconnects the clients that may no longer read what they watch,
+   * so that they do not keep using outdated data. If the rules are not enforced yet, the denial is
+   * only logged, so that operators also learn about clients that only watch.
    */
   #disconnectRevokedClients(): void {
     const { connections, state } = this.#deps;
@@ -297,8 +311,9 @@ export class ConnectionTicker {
   }
 
   /**
-   * Tells every connection whether this member is confirmed by a leader with a quorum, and sends
-   * bookmarks (contract 8).
+   * Tells clients when this member's data becomes STALE (no recent contact with a leader that has a
+   * quorum) or LIVE again. While LIVE, it also sends watch progress notifications, called bookmarks
+   * (contract 8).
    */
   #broadcastStaleness(nowMs: number): void {
     const { connections, state } = this.#deps;

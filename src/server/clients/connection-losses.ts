@@ -1,4 +1,7 @@
-/** Derives from the replicated departure records how many instances a service has lost. */
+/**
+ * Computes how many instances a service has recently lost to timeouts or disconnects, from the
+ * replicated records of deregistered instances.
+ */
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../catalog/service-health.js';
 import type { Departure } from '../../model/audit-records.js';
 import { CHANGE_KIND_BY_REASON } from '../../model/cluster-events.js';
@@ -14,12 +17,15 @@ type PresentInstances = ReadonlyMap<string, { readonly createRevision: Revision 
 export class InstanceLosses {
   readonly #last: Departure | undefined;
   /**
-   * The lost instances that have not returned, each with how much the service has shrunk since just
-   * before it left.
+   * One entry per instance that timed out or disconnected and has not registered again: when it
+   * left, and the net drop in the service's instance count since just before then.
    */
   readonly #losses: readonly { readonly time: number; readonly shrinkage: number }[];
 
-  /** `departures` are ordered oldest first. `now` is in milliseconds since 1970. */
+  /**
+   * `departures` are the service's deregistration records, oldest first. `now` is in Unix
+   * milliseconds.
+   */
   constructor(departures: readonly Departure[], present: PresentInstances, now: number) {
     this.#last = departures.at(-1);
     const latest = new Map(departures.map((departure) => [departure.id, departure]));

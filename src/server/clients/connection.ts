@@ -1,7 +1,7 @@
 /**
- * The member's side of a client connection: its pending requests and the deliveries waiting to be
- * written to its sink. On an ordered connection, responses are sent in request order, so reads stay
- * ordered relative to writes (contract C5).
+ * The member's side of a client connection: its pending requests, and the responses and events
+ * (deliveries) waiting to be written to the protocol adapter (the sink). On an ordered connection,
+ * responses are sent in request order, so reads stay ordered relative to writes (contract C5).
  */
 
 import { quotaKey } from '../../admission/fair-share.js';
@@ -95,7 +95,10 @@ export class ClientConnection implements Attachment, Subscriber {
   #isClosed = false;
   #wasPeerClosed = false;
   readonly #slots = new Fifo<Slot>();
-  /** Reads on an unordered connection that are ready and only wait for send capacity. */
+  /**
+   * Reads that are ready to run and only wait for send capacity. Used on connections whose
+   * responses need not follow request order.
+   */
   readonly unaryReads = new Fifo<Slot>();
   /**
    * True while the client is not consuming responses. Reads are not executed then, so that no
@@ -112,8 +115,8 @@ export class ClientConnection implements Attachment, Subscriber {
   #isBlocked = false;
   #laggingCount = 0;
   /**
-   * Approximate bytes of snapshot pages, event history and responses queued for the sink in this
-   * event-loop iteration.
+   * Approximate bytes of snapshot pages, replayed events and responses queued for the client in
+   * this event-loop iteration.
    */
   #bytesThisIteration = 0;
   #isStale = false;
@@ -152,8 +155,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * True under backpressure: until the sink drains, responses wait in their slots and watches fall
-   * back to the event history.
+   * True under backpressure. Until the send buffer drains, responses are held back, and watches
+   * pause and later catch up from the event history.
    */
   get isBlocked(): boolean {
     return this.#isBlocked;
@@ -177,8 +180,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Whether more pages may be queued in this event-loop iteration. Afterwards, the sink's buffer
-   * size decides.
+   * Whether more snapshot pages or responses may be queued for the client in this event-loop
+   * iteration without exceeding the byte limit.
    */
   get hasCapacity(): boolean {
     return this.#bytesThisIteration < ATTACHMENT_UNSENT_BYTES_MAX && !this.#isBackedUp;
@@ -197,7 +200,6 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#reportLimiter;
   }
 
-  // ---- Called by the protocol adapter ----
 
   submit(requests: readonly Request[]): void {
     for (const request of requests) {
@@ -236,7 +238,6 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#handler.closed(this);
   }
 
-  // ---- Requests and responses ----
 
   /** Registers a new request. The returned slot reserves its position in the response order. */
   open(id: number, deadlineMs: number, work?: ReadRequest | WatchStart): Slot {
@@ -281,8 +282,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Rejects a request that has no slot yet. On an ordered connection, the rejection is still sent
-   * in request order.
+   * Rejects a request that was never registered as pending. If the connection preserves request
+   * order, the rejection is sent after all earlier responses.
    */
   reject(id: number, failure: Failure): void {
     this.fail(this.open(id, 0), failure);
@@ -309,7 +310,10 @@ export class ClientConnection implements Attachment, Subscriber {
     return slot;
   }
 
-  /** Returns whether all earlier requests have been completed and their responses released. */
+  /**
+   * Returns whether all earlier requests on the connection have completed and their responses are
+   * queued for sending.
+   */
   isNext(slot: Slot): boolean {
     if (!this.canRespond) return false;
     this.release();
@@ -317,8 +321,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Yields the pending reads that precede this request. There are none once its own response has
-   * been released.
+   * Yields the pending reads that precede this request on the connection. Yields nothing if the
+   * request's own response is already queued for sending.
    */
   *workBefore(slot: Slot): Iterable<Slot> {
     if (slot.isReleased) return;
@@ -334,7 +338,6 @@ export class ClientConnection implements Attachment, Subscriber {
       if (slot.work !== undefined && slot.done === undefined) yield slot;
   }
 
-  // ---- Deliveries to the client ----
 
   /**
    * Appends a delivery to the outbox. Used for events, and for responses on unordered connections.
@@ -350,7 +353,10 @@ export class ClientConnection implements Attachment, Subscriber {
     this.push(page);
   }
 
-  /** Queues a delivery ahead of the outbox. Used for touch responses and staleness notices. */
+  /**
+   * Queues a message ahead of all regular responses and events. Used for heartbeat acknowledgements
+   * and staleness notices.
+   */
   pushUrgent(delivery: Delivery): void {
     if (this.#isClosed) return;
     this.#urgent.push(delivery);
@@ -362,15 +368,18 @@ export class ClientConnection implements Attachment, Subscriber {
     this.push({ type: 'sessionEnded', cause });
   }
 
-  /** Tells the client that this member is not confirmed by a leader. */
+  /**
+   * Notifies the client that its data may be stale, because this member has had no leader
+   * confirmation for `ageMs`.
+   */
   sendStale(ageMs: number): void {
     this.pushUrgent({ type: 'stale', ageMs });
     this.#isStale = true;
   }
 
   /**
-   * Sends LIVE, which promises that all events up to `revision` were delivered. A lagging or
-   * blocked connection gets it later.
+   * Notifies the client that its watches are up to date (LIVE) and have received all events up to
+   * `revision`. Does nothing while the connection is lagging or blocked; the notice is sent later.
    */
   sendLive(revision: Revision): void {
     if (!this.canRespond) return;
@@ -414,11 +423,10 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#handler.markDirty(this);
   }
 
-  // ---- Flushing ----
 
   /**
-   * Writes the deliveries that are ready to the sink. Touch responses are written even if the sink
-   * is full.
+   * Writes the responses and events that are ready to the protocol adapter. Heartbeat
+   * acknowledgements are written even if its send buffer is full.
    */
   flush(nowMs: number): void {
     this.#bytesThisIteration = 0;
@@ -447,8 +455,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Drops queued LIVE messages and bookmarks. They describe the current moment, so they must not be
-   * delivered late (contract 8).
+   * Drops queued LIVE messages and bookmarks. They claim that the client is up to date right now,
+   * so they must not be delivered late (contract 8).
    */
   #dropLiveAndBookmarks(): void {
     this.#outbox = this.#outbox.filter(({ type }) => {
@@ -458,8 +466,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Moves the leading completed responses to the outbox, up to `last` and within the byte limit per
-   * iteration.
+   * Moves completed responses from the front of the request queue to the outbox, stopping after
+   * `last` or at the byte limit per event-loop iteration.
    */
   release(last?: Slot): void {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
@@ -470,8 +478,8 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /**
-   * Like `release`, but only for responses older than `revision`. The watches have received all
-   * events before that revision.
+   * Moves completed responses to the outbox if they are older than `revision`, up to which the
+   * connection's watches have received all events.
    */
   releaseOlder(revision: Revision): void {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {

@@ -50,14 +50,14 @@ export class InstanceCounts {
     this.#countsByPath.clear();
   }
 
-  /** Returns the instance counts of a service, given its full name. */
+  /** Returns the instance counts of a service, given its namespace-qualified name. */
   getCounts(service: string): StateCounts {
     return this.#getOrCount(service);
   }
 
   /**
-   * Returns the inputs for a service's health evaluation. `service` is a full name, and `now` is in
-   * milliseconds since the Unix epoch.
+   * Returns the inputs for a service's health evaluation. `service` is a namespace-qualified name,
+   * and `now` is in Unix milliseconds.
    */
   getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
     return this.#getOrCount(service).healthInput(() => this.#state.tree.departures(service), now);
@@ -68,7 +68,8 @@ export class InstanceCounts {
     let counts = this.#countsByPath.get(path);
     if (counts === undefined) {
       counts = this.#countInstances(service, path);
-      // No event would ever evict the entry of a service that does not exist.
+      // Cache the counts only if the service exists, because entries are evicted only by the event
+      // that deletes the service.
       if (this.#state.tree.stat(path) !== undefined) this.#countsByPath.set(path, counts);
     }
     return counts;
@@ -107,8 +108,8 @@ class ServiceCounts implements StateCounts {
   }
 
   /**
-   * Sets the expected instance count. A change resets `since`, because the service may only now be
-   * below the expected count.
+   * Sets the expected instance count. A new value also updates the time of the last change
+   * (`since`), because it may put the service below its expected count.
    */
   setExpected(expected: number, time: number): void {
     if (expected !== this.#expected) this.since = time;
@@ -120,7 +121,7 @@ class ServiceCounts implements StateCounts {
     if (this.set(lastPathSegment(event.path), entry)) this.since = time;
   }
 
-  /** Returns whether the counts changed. */
+  /** Sets or removes the state of one instance. Returns whether the per-state counts changed. */
   set(id: string, entry: InstanceEntry | undefined): boolean {
     const before = this.#entries.get(id);
     this.#losses = undefined;

@@ -59,8 +59,8 @@ type RequiredPermission = readonly [Verb, string] | 'anyRole' | undefined;
  */
 interface QueryHandler<TQuery> {
   /**
-   * Converts the query's namespace-relative paths and names to full ones. The protocol adapter may
-   * not have validated them. Omitted if the query has none.
+   * Prefixes the query's paths and names with the client's namespace root. The input may be
+   * unvalidated. Omitted if the query has no paths or names.
    */
   readonly qualify?: (query: TQuery, root: string) => TQuery;
   readonly requiredPermission?: (query: TQuery, context: QueryContext) => RequiredPermission;
@@ -195,7 +195,9 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   },
   ttlClaim: {
     qualify: qualifyService,
-    // Every request of a holder begins here, and clients without a credential share an identity.
+    // Require the `register` permission. Every request for a TTL registration starts with this
+    // query, and the caller's identity alone proves nothing, because unauthenticated clients can
+    // share one.
     requiredPermission: ({ service }) => ['register', servicePath(service)],
     execute: (tree, { service, id }) => {
       const path = instancePath(service, id);
@@ -346,8 +348,8 @@ function requireNamespaceOperate(_: Query, { root }: QueryContext): RequiredPerm
 }
 
 /**
- * Converts the query's path to a full path. This is the hot path, so the query is not copied if the
- * path is unchanged.
+ * Prefixes the query's path with the namespace root. This is a hot path, so the query is not copied
+ * if the path is unchanged.
  */
 function withQualifiedPath<TQuery extends { readonly path: string }>(query: TQuery, root: string) {
   const path = qualifyPath(root, query.path);
@@ -358,7 +360,10 @@ function qualifyService<TQuery extends { readonly service: string }>(query: TQue
   return { ...query, service: qualifyName(root, query.service) };
 }
 
-/** Converts a pagination cursor to its full form. An empty cursor means "from the start". */
+/**
+ * Prefixes a pagination cursor with the namespace root. An empty cursor, which means "from the
+ * start", stays empty.
+ */
 function qualifyCursor(after: string, qualifyName: typeof qualifyPath, root: string): string {
   return after === '' ? '' : qualifyName(root, after);
 }
@@ -413,8 +418,8 @@ function belongsToCurrentNamespace(
 }
 
 /**
- * Searches the most recent departures by instance ID or address. Older ones are skipped, because
- * each record must be decoded to get its address.
+ * Searches the most recent deregistration records by instance ID or address. Older ones are
+ * skipped, because each record must be decoded to get its address.
  */
 function searchDepartures(
   tree: Tree,
@@ -471,7 +476,8 @@ function listSuspects(
   { service, after, limit }: QueryOfType<'suspects'>,
   { identities }: QueryContext,
 ): QueryResult {
-  // An unlisted suspect has no node, so its row stores the node's ACL.
+  // A timed-out instance (suspect) that is not served to clients has no node, so check the ACL
+  // stored with its record.
   const isReadable = ({ path, row }: SuspectInfo) =>
     tree.canRead(path, identities) &&
     (isAllowedByEntries(row.acl, READ, identities) || tree.rbac.isAdmin(identities, path));

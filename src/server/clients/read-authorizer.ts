@@ -86,7 +86,10 @@ export class ReadAuthorizer implements AccessChecker {
     return this.#state.tree.rbac.token(name);
   }
 
-  /** A client sees its own token, and those of a namespace whose audit log it may read. */
+  /**
+   * Returns the expiring tokens that a client may see: its own, and those of namespaces in which it
+   * has the `operate` permission.
+   */
   expiringTokens(
     identities: readonly string[],
     root: string,

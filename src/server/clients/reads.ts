@@ -131,8 +131,8 @@ export class ReadScheduler {
   }
 
   /**
-   * Requests one read index for all reads, and watches with a future start revision, that arrive
-   * before the next round starts.
+   * Requests a read index from the leader for the waiting reads and watch starts. All that arrive
+   * before the next ReadIndex round begins share one request.
    */
   requestReadIndex(): void {
     if (this.#awaitingRound.length === 0) return;
@@ -216,8 +216,9 @@ export class ReadScheduler {
   }
 
   /**
-   * Fails the reads that precede a write which arrived as part of a fetched checkpoint, because the
-   * state that they should see is no longer available.
+   * Fails the reads that were sent before a write, when that write was applied through a snapshot
+   * fetched from the leader. The state from before the write, which they must see, is no longer
+   * available.
    */
   failBefore(slot: Slot, failure: Failure): void {
     if (!slot.connection.ordered || slot.connection.workCount === 0) return;
@@ -241,8 +242,8 @@ export class ReadScheduler {
       else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
     }
     for (const slots of this.#roundBatches) removeCompleted(slots);
-    // Completed reads leave the heap when their index is reached, or here once they are the
-    // majority.
+    // Reads that have already failed normally stay in the heap until their index is applied. Remove
+    // them now if they make up most of it.
     if (this.#awaitingApply.length > 2 * this.#pending.size + STALE_QUEUE_ENTRIES_MAX)
       this.#awaitingApply.retain(isPending);
   }
@@ -466,8 +467,8 @@ export class ReadIndexRounds {
   #firstId = 0;
   #attemptStartedAtMs = 0;
   /**
-   * Number of rounds started so far. All callers that enqueue before it changes share the next
-   * round.
+   * Number of ReadIndex rounds started so far. Reads that are queued while this number is unchanged
+   * share the next round.
    */
   startedCount = 0;
 
@@ -524,8 +525,8 @@ export class ReadIndexRounds {
 
 /**
  * Fair queue of connections with pending work, processed for a few milliseconds per event-loop
- * iteration. Quota keys are served round-robin, so a client with thousands of connections delays
- * only itself.
+ * iteration. Clients (by identity or address) are served round-robin, so one with thousands of
+ * connections delays only itself.
  */
 export class ConnectionWorkQueue {
   readonly #clock: Clock;

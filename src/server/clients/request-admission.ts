@@ -1,8 +1,8 @@
 /**
- * Admission control for client requests. Each request either gets a slot or is rejected before
- * anything is proposed, so a rejection here is guaranteed to have no effect. After a write is
- * rejected, all later writes of its session on that connection are rejected until it is resent
- * (contract C5).
+ * Admission control for client requests. Each request is either accepted or rejected before
+ * anything is proposed to Raft, so a rejection here is guaranteed to have no effect. To preserve
+ * order, after a write is rejected, all later writes of its session on that connection are rejected
+ * until it is resent (contract C5).
  */
 
 import { type ResourceUsage, withinFairShare } from '../../admission/fair-share.js';
@@ -161,7 +161,8 @@ export class RequestAdmission {
       this.#checkOverload(connection) ??
       this.#checkClusterVersion(kind) ??
       binding.validateSeq(seq) ??
-      // A session's writes must always be admitted, or its later writes would wait forever for the
+      // Reject a client that has no role only if the write is outside a session. A session's write
+      // must reach the log and be denied there, or its later writes would wait forever for the
       // missing sequence number.
       (seq === 0 ? this.#checkHasAnyRole(connection) : undefined) ??
       authzPrecheck.checkRuleChange(connection, request);
@@ -286,7 +287,10 @@ export class RequestAdmission {
         );
   }
 
-  /** Returns a slot for the request, or rejects the request and returns undefined. */
+  /**
+   * Registers the request as pending on its connection and returns its response slot. If the member
+   * is overloaded or the client may not use the namespace, rejects it and returns undefined.
+   */
   #admit(
     connection: ClientConnection,
     request: TimedRequest,

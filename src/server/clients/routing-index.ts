@@ -1,7 +1,7 @@
 /**
- * Tracks which services have effective instances that differ from the registered ones, and answers
- * paged reads of those. A service is indexed when it is first asked for, and then follows the
- * applied events. Invariant: the index describes the tree as it is now.
+ * Tracks which services need routing (a traffic split, or instances with weight 0 or restored from
+ * a backup), and computes their instance weights for paged reads. A service is indexed when it is
+ * first read, and is then kept up to date from applied events.
  */
 
 import { decodeInstances } from '../../catalog/filter.js';
@@ -31,9 +31,12 @@ const UNLIMITED_LISTING = {
 interface RoutingEntry {
   settings: SettingsView;
   hasSplit: boolean;
-  /** The ids of the instances for which `needsRouting` holds. */
+  /**
+   * The ids of the instances that have weight 0 or were restored from a backup, for which routing
+   * may change the weights.
+   */
   readonly toRoute: Set<string>;
-  /** The service may have had a split before this revision. */
+  /** The revision since which the service is known to have had no traffic split. */
   noSplitSince: number;
 }
 
@@ -43,9 +46,15 @@ const weightsById = memoizeWeak(
 
 export class RoutingIndex {
   readonly #state: State;
-  /** By path. Only services that exist have an entry. */
+  /**
+   * The routing state of each indexed service, keyed by the path of its node. Deleted services are
+   * removed.
+   */
   readonly #services = new Map<string, RoutingEntry>();
-  /** The decoded instances of routed services, by path; the least recently read comes first. */
+  /**
+   * LRU cache of the decoded instances of services that need routing, keyed by service path, least
+   * recently read first.
+   */
   readonly #lists = new Map<string, InstanceList>();
 
   constructor(state: State) {
@@ -67,8 +76,8 @@ export class RoutingIndex {
   }
 
   /**
-   * Whether the effective instances are the registered ones, and the service has had no split at
-   * `revision` or later. `service` is a full name.
+   * Returns whether routing leaves the service's instances unchanged, and it has had no traffic
+   * split at `revision` or later. `service` is a namespace-qualified name.
    */
   isUnroutedSince(service: string, revision: number): boolean {
     const entry = this.#getOrCreateEntry(servicePath(service));
@@ -76,7 +85,10 @@ export class RoutingIndex {
     return !entry.hasSplit && entry.toRoute.size === 0 && entry.noSplitSince <= revision;
   }
 
-  /** The weights of the effective instances by id; undefined if they are the registered ones. */
+  /**
+   * Returns each instance's weight after routing, by instance id. Returns undefined if routing
+   * leaves the service's instances unchanged.
+   */
   weights(
     service: string,
     filter: InstanceFilter | undefined,
@@ -157,7 +169,8 @@ export class RoutingIndex {
     if (entry.hasSplit) entry.noSplitSince = event.revision;
     entry.settings = readSettingsView(event);
     entry.hasSplit = parseSplit(entry.settings) !== undefined;
-    // Effective instances are cached by the identity of the list.
+    // Replace the list object, because routing results are cached by list identity and the new
+    // settings may change them.
     const list = this.#lists.get(path);
     if (list !== undefined) this.#lists.set(path, new InstanceList(list.instances));
   }

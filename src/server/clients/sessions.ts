@@ -54,8 +54,8 @@ export class SessionTracker {
       return;
     }
     this.#removeConnection(connection);
-    // A connection that shares a session takes it over. Detach the previous one, which would not be
-    // notified when the session ends.
+    // If the session is bound to another connection on this member, detach that one now. Only one
+    // connection per session is tracked, so it would otherwise never learn that the session ended.
     this.#detachConnection(session, 'moved');
     connection.binding.attached(outcome);
     this.#connectionsBySession.set(session, connection);
@@ -103,8 +103,8 @@ export class SessionTracker {
   }
 
   /**
-   * Called after the state machine was replaced. Detaches the sessions that ended or moved while
-   * this member was behind.
+   * Called after a snapshot replaced the state machine. Notifies and detaches the local clients
+   * whose sessions ended or moved to another connection while this member was behind.
    */
   reconcile(): void {
     const { tree } = this.#deps.state;
@@ -139,7 +139,8 @@ export class SessionTracker {
     if (!this.#deps.reports.isConfirmed(this.#deps.clock.nowMs())) return;
     const view = this.#deps.state.tree.session(session);
     if (view === undefined || view.epoch !== epoch) return;
-    // Without a grace, the report only keeps the session's instances from becoming suspects.
+    // Skip the report if it would have no effect: the session has no grace period to start, and no
+    // instances that a later timeout could wrongly keep in the catalog.
     if (view.graceMs === 0 && view.ephemeralCount === 0) return;
     this.#deps.reports.closed(session, epoch);
   }
@@ -154,21 +155,24 @@ function toSessionEnd(cause: string): SessionEnd {
 }
 
 /**
- * Interval at which an idle member confirms the leader. It allows several attempts before streams
- * become STALE.
+ * How often an idle member sends an empty session report to check that the leader still has a
+ * quorum. It allows several attempts before clients are told that their data is STALE.
  */
 const CONFIRMATION_INTERVAL_MS = CONFIRMATION_AGE_MS_MAX / 5;
 
 interface Touch {
   readonly epoch: number;
   readonly atMs: number;
-  /** Number of the first report that included this touch, or 0 if it has not been reported yet. */
+  /**
+   * Number of the first session report that carried this heartbeat (touch) to the leader, or 0 if
+   * it has not been reported yet.
+   */
   report: number;
 }
 
 /**
- * A sent session report, split into parts that each fit into one peer message. It counts once all
- * parts are confirmed.
+ * A report of session heartbeats that was sent to the leader, in parts that each fit into one peer
+ * message. It is confirmed once the leader has acknowledged all parts.
  */
 interface SentReport {
   readonly first: number;
@@ -188,36 +192,43 @@ interface Confirmation {
 interface PendingTouch {
   readonly connection: ClientConnection;
   readonly session: SessionId;
-  /** Responds to the touch. `isAlive` is false if the session has ended in the meantime. */
+  /**
+   * Responds to the client's session heartbeat (touch). `isAlive` is false if the session has ended
+   * in the meantime.
+   */
   respond: (isAlive: boolean) => void;
   report: number;
 }
 
 /**
- * Builds the report that this member sends to the leader once per session tick: which sessions were
- * active, and which clients closed their connection. A touch is acknowledged to the client only
- * after a leader with a quorum has confirmed its report (contract S2). The age of the latest
- * confirmation whose commit index this member has applied determines LIVE or STALE for all its
- * connections (contract 8).
+ * Builds the report that this member sends to the leader every 100 ms: which sessions were active,
+ * and which clients closed their connection. A client's heartbeat (touch) is acknowledged only
+ * after a leader with a quorum has confirmed the report (contract S2). These confirmations also
+ * show that this member is up to date; without a recent one, its clients are told that their data
+ * is STALE (contract 8).
  */
 export class SessionReporter {
   readonly #touched = new Map<SessionId, Touch>();
   readonly #closed = new Map<SessionId, number>();
   #pendingTouches: PendingTouch[] = [];
   /**
-   * The touch waiting for the next report, per connection. Multiple touches from one connection are
-   * coalesced.
+   * For each connection, the session heartbeat (touch) that is waiting for the next report to the
+   * leader. Multiple heartbeats from one connection are coalesced.
    */
   readonly #unreported = new Map<ClientConnection, PendingTouch>();
   #sent: SentReport[] = [];
   #lastReportNumber: number;
   readonly #getAppliedIndex: () => number;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
-  /** Confirmations whose commit index this member has not applied yet, oldest first. */
+  /**
+   * The leader's confirmations of session reports, oldest first, that do not count yet because this
+   * member has not applied up to their commit index.
+   */
   #unappliedConfirmations: Confirmation[] = [];
 
   /**
-   * `boot` increases with each start of this member. `applied` returns the current applied index.
+   * `boot` increases with each start of this member and keeps report numbers unique.
+   * `getAppliedIndex` returns the current applied index.
    */
   constructor(boot: number, applied: () => number) {
     this.#lastReportNumber = firstMessageNumber(boot);
@@ -255,9 +266,9 @@ export class SessionReporter {
   }
 
   /**
-   * Call after `touch`. Runs `respond` once the leader has confirmed a report that includes the
-   * touch. Only a connection's last touch before a report gets a response, which covers the earlier
-   * ones.
+   * Calls `respond` once the leader has confirmed the session heartbeat that was just recorded with
+   * `touch`. If a connection sends several heartbeats between two reports, only the last gets a
+   * response.
    */
   awaitTouch(
     connection: ClientConnection,
@@ -275,8 +286,8 @@ export class SessionReporter {
   }
 
   /**
-   * Records that the client closed this attachment's connection. It is included in every report
-   * until `resolved`.
+   * Records that a session's client closed its connection. Every report to the leader repeats this
+   * until `resolved` is called.
    */
   closed(session: SessionId, epoch: number): void {
     this.#closed.set(session, epoch);
@@ -299,8 +310,9 @@ export class SessionReporter {
   }
 
   /**
-   * Drops entries that were resolved while the state machine was replaced. `getEpoch` returns
-   * undefined for sessions that have ended.
+   * Drops the pending heartbeats and disconnect reports that an installed snapshot has made
+   * obsolete. `getEpoch` returns a session's current connection epoch, or undefined if it has
+   * ended.
    */
   reconcile(getEpoch: (session: SessionId) => number | undefined): void {
     for (const [session, epoch] of this.#closed)
@@ -313,8 +325,8 @@ export class SessionReporter {
   }
 
   /**
-   * Drops touches that have stayed unconfirmed for TOUCH_AGE_MS_MAX. The client gets no response
-   * and must touch again.
+   * Drops the session heartbeats (touches) that the leader has not confirmed within
+   * `TOUCH_AGE_MS_MAX`. The client gets no response and must send another.
    */
   dropExpiredTouches(nowMs: number): void {
     const expired = new Set<SessionId>();
@@ -363,7 +375,10 @@ export class SessionReporter {
     this.#completeReport(sent);
   }
 
-  /** Confirmations that are too old to make a stream LIVE are dropped. */
+  /**
+   * Records that the leader confirmed a session report, and drops earlier confirmations that are
+   * too old to show that this member is up to date.
+   */
   #recordConfirmation(confirmation: Confirmation): void {
     const oldestMs = confirmation.atMs - CONFIRMATION_AGE_MS_MAX;
     this.#unappliedConfirmations = this.#unappliedConfirmations.filter(
@@ -396,8 +411,8 @@ export class SessionReporter {
 type ReportPart = Pick<SessionReport, 'touched' | 'closed'>;
 
 /**
- * Splits a report into parts. There is always at least one, because an empty report still confirms
- * the leader.
+ * Splits a session report into parts that each fit into a peer message. There is always at least
+ * one, because the leader's reply to an empty report still shows that it has a quorum.
  */
 function splitReport(
   touched: readonly SessionEpoch[],

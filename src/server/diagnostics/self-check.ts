@@ -50,7 +50,7 @@ export function createSelfCheck({
       const { user, system } = process.cpuUsage();
       return { requests, longestMs, cpuMs: (user + system) / 1_000 };
     },
-    /** Concurrent callers share the result of the run in progress. */
+    /** Runs the diagnostic checks. Concurrent callers share the result of the run in progress. */
     diagnose: () => {
       inFlight ??= runDiagnostics({ config, ...otherDeps }).finally(() => {
         inFlight = undefined;
@@ -60,8 +60,8 @@ export function createSelfCheck({
     warnings: (from) => config.recentLog?.since(from) ?? [],
     slowRequests: (from) => metrics.slowest.since(from),
     /**
-     * Scans run one at a time, because scanning a million nodes takes a second of the member's CPU
-     * time.
+     * Finds the largest nodes in the tree. Scans run one at a time, because scanning a million
+     * nodes takes a second of the member's CPU time.
      */
     largestNodes: (count) => {
       const scan = previousScan.then(() =>
@@ -118,8 +118,8 @@ function readMemory(): MemberDiagnostics['memory'] {
 
 const PROBE_TIMEOUT_MS = 1_000;
 /**
- * Number of members probed concurrently, with two ports each. Probes use file descriptors that
- * clients may need.
+ * Number of members whose peer and client ports are probed concurrently. It is limited because each
+ * probe uses a file descriptor that clients may need.
  */
 const PROBE_MEMBER_CONCURRENCY = 8;
 

@@ -42,8 +42,8 @@ const CONNECT_TIMEOUT_MS = 1_000;
 interface VoterProbe {
   readonly voter: ConfiguredMember;
   /**
-   * The voter's response. 'closed': it requires authentication. 'hung': it accepts connections but
-   * does not respond.
+   * The voter's response to the probe, or 'closed' if the voter requires authentication, 'hung' if
+   * it accepts connections but does not respond, and undefined if it is unreachable.
    */
   readonly response: BootstrapMessage | 'closed' | 'hung' | undefined;
 }
@@ -134,8 +134,9 @@ async function acceptsConnections({ peerAddress }: ConfiguredMember): Promise<bo
 }
 
 /**
- * Throws if a responding member requires other credentials, is in a later generation, or is unknown
- * to the data directories.
+ * Throws if a member that responded to the probe requires other credentials, belongs to a later
+ * cluster epoch (the cluster was already recovered), or is not listed in the surviving data
+ * directories.
  */
 function ensureNoUnknownMembers(
   probes: readonly VoterProbe[],
@@ -175,8 +176,9 @@ function alreadyRecoveredError(
 }
 
 /**
- * Builds the error for a member that rejects the probe. It may belong to the supposedly lost
- * majority, or to an already recovered cluster.
+ * Builds the error for a member that rejects the liveness probe as unauthenticated. Recovery must
+ * not proceed, because that member may belong to the supposedly lost majority or to an already
+ * recovered cluster.
  */
 function unknownClusterStateError(
   { name, peerAddress }: ConfiguredMember,

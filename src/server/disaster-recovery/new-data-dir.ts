@@ -27,8 +27,9 @@ export interface NewDataDir {
   /** Scratch directory for staging the new data. It is deleted afterwards. */
   readonly scratchDir: string;
   /**
-   * Moves the staged data into place. If root created the data directory, it gets the owner of
-   * `ownerSource`. Returns the path to which the previous data was moved, if there was any.
+   * Moves the staged data into the data directory. If root owns the data directory, its ownership
+   * is changed to match the path `ownerSource`. Returns the path to which the previous data was
+   * moved, if there was any.
    */
   commit(stagedDir: string, nowMs: number, ownerSource?: string): Promise<string | undefined>;
 }
@@ -37,14 +38,14 @@ export interface NewDataDirOptions {
   /** Directories that must not be modified, unless one of them is the new data directory itself. */
   readonly protectedDirs?: readonly string[];
   /**
-   * Hint for the error if the directory already contains member data. If undefined, that data is
-   * moved aside instead.
+   * Advice to append to the error that is thrown when the directory already contains member data.
+   * If undefined, the existing data is moved to a subdirectory and no error is thrown.
    */
   readonly existingDataHint: string | undefined;
 }
 
 /**
- * Runs `work` to populate the new data directory `out`. Rejects with INVALID_ARGUMENT if `out`
+ * Runs `work` to populate a new data directory. Rejects with INVALID_ARGUMENT if `outputDir`
  * contains other files or is inside a protected directory, and with EBUSY if a member is running in
  * it.
  */

@@ -26,8 +26,9 @@ export interface NewEpochOptions {
   readonly clusterEpoch: ClusterEpoch;
   /** The first log index of the new epoch. */
   readonly index: Index;
-  /** The actor and time of the recovery, for the audit log. */
+  /** The user who performed the recovery, for the audit log. */
   readonly actor: string;
+  /** Time of the recovery, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
 }
 
@@ -40,7 +41,8 @@ export interface StoredState {
 const NONCE_PARTS = 4;
 const SLICE_ROWS = 1_000;
 /**
- * Audit log text is limited in length. Only the reason needs truncating, because names are short.
+ * Maximum length of the reason recorded in the audit log for a membership change. Longer reasons
+ * are truncated.
  */
 const REASON_LENGTH_MAX = 250;
 

@@ -141,8 +141,8 @@ interface AncestorRow {
 export class RestoreAffectedRows {
   readonly #collected: CheckpointRow[] = [];
   /**
-   * Stack of the nodes whose keys are prefixes of the current key. It includes all of the current
-   * node's ancestors.
+   * Stack of the node rows whose keys are prefixes of the key being inspected. Rows arrive in key
+   * order, so the stack holds all ancestors of that node.
    */
   readonly #ancestors: AncestorRow[] = [];
 

@@ -203,7 +203,10 @@ export function firstIndexAfter(highestIndex: number, nowMs: number): Index {
   );
 }
 
-/** Returns a generation higher than any that the surviving data directories know of. */
+/**
+ * Returns the generation (sequence number) for the new cluster epoch, higher than any that the
+ * surviving data directories have recorded.
+ */
 export function nextGeneration(summaries: readonly DataDirSummary[]): number {
   const epochs = summaries.flatMap(({ clusterEpoch, endedBy }) => [
     clusterEpoch,

@@ -23,7 +23,7 @@ export function watchLogDisk(
   { log, logger, healthChanged, failed }: LogDiskDeps,
   options: { readonly limitMs: number; readonly tickMs: number },
 ) {
-  /** Must be notified of the start and end of every log write. */
+  /** Detector of disk stalls. The caller must notify it of the start and end of every log write. */
   const health = new DiskHealth(options);
   const checkLogPresent = createLogPresenceCheck(log, failed);
   /** Probes the disk with an empty append, which performs only an fsync. */
@@ -56,8 +56,8 @@ interface PendingWrite {
 }
 
 /**
- * A write counts as fast if it takes at most this fraction of the stall limit. A slower one
- * restarts the recovery count.
+ * A write counts as fast if it takes at most this fraction of the stall timeout. A stalled disk is
+ * considered recovered after several consecutive fast probe writes.
  */
 const FAST_PROBE_FRACTION = 0.25;
 const FAST_PROBES_TO_RECOVER = 5;
@@ -142,7 +142,7 @@ function createLogPresenceCheck(
 ) {
   let lastCheckAtMs = 0;
   let isChecking = false;
-  /** Runs the check periodically, never concurrently. */
+  /** Checks that the log file still exists, unless a check is in progress or ran recently. */
   return (nowMs: number): void => {
     if (isChecking || nowMs - lastCheckAtMs < LOG_FILE_CHECK_INTERVAL_MS) return;
     lastCheckAtMs = nowMs;

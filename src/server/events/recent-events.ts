@@ -1,7 +1,7 @@
 /**
- * Bounded in-memory history of recent cluster events in the default namespace, as applied by this
- * member. After a restart it contains only what the replicated departure records provide; the other
- * members have the rest.
+ * Bounded in-memory history of recent cluster events (instances joining or leaving, and leader
+ * changes) in the default namespace. After a restart, only deregistrations are restored, from the
+ * replicated state; other members still have the remaining events.
  */
 import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
@@ -38,10 +38,15 @@ export class RecentEvents {
   readonly #state: State;
   readonly #since: number;
   readonly #bulkChanges = new Fifo<BulkChange>();
-  /** Number of bulk changes created so far, used to number the next one. */
+  /**
+   * Sequence number for the next bulk change (a group of instances that joined or left together).
+   */
   #nextBulkChangeNumber = 0;
   readonly #departureIndex = new DepartureIndex();
-  /** The latest bulk change of each kind, to which instances may still be added. */
+  /**
+   * The latest bulk change (a group of instances that joined or left together) of each kind.
+   * Further instances may still be added to it.
+   */
   readonly #latest = new Map<BulkChangeKind, BulkChange>();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** The highest revision processed so far, whether applied or backfilled. */
@@ -66,8 +71,9 @@ export class RecentEvents {
   }
 
   /**
-   * Backfills from the replicated departure records the departures that this member did not apply
-   * itself, because it loaded a checkpoint.
+   * Adds the instance deregistrations that this member missed because it loaded a checkpoint
+   * instead of applying their log entries. They are read from the departure records in the
+   * replicated state.
    */
   backfillDepartures(): void {
     const { tree } = this.#state;
@@ -119,7 +125,8 @@ export class RecentEvents {
   }
 
   /**
-   * Returns the bulk change in which the instance last left, as a list with at most one element.
+   * Returns the event that records the instance's most recent deregistration, as a list with at
+   * most one element.
    */
   #findDepartureEvent(instance: string): BulkChangeEvent[] {
     const number = this.#departureIndex.getBulkChangeNumber(instance);
@@ -129,7 +136,8 @@ export class RecentEvents {
 
   #recordDeparture({ node, owner, departureCause, data }: PendingDeparture): void {
     if (extractNamespaceRoot(node.path) !== ROOT) return;
-    // A suspect that registers again has recovered, so this is not a replacement.
+    // When a suspect (a timed-out instance that may still be alive) registers again, it has
+    // recovered, so do not record it as replaced.
     if (departureCause.cause === 'takeover' && owner?.placeholderKind === 'loss') return;
     const service = lastPathSegment(node.parent!.path);
     const id = lastPathSegment(node.path);
@@ -186,15 +194,19 @@ function decodeAttributes(service: string, id: string, data: Uint8Array): Instan
 const INSTANCE_DEPTH = 4;
 
 /**
- * Returns whether the event lists a suspect. The cause 'loss' also ends a listing, by a deletion or
- * by state DOWN after a probe timeout.
+ * Returns whether the event adds a suspect (a timed-out instance that may still be alive) to the
+ * catalog. The cause 'loss' alone is not enough, because it is also used when a suspect is deleted
+ * or marked DOWN.
  */
 function isSuspectListed({ type, cause, path, data }: TreeEvent): boolean {
   if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
   return decodeSpec('', '', data)?.suspect === true;
 }
 
-/** A listed suspect registered again. An unlisted one has no node, and joins like any instance. */
+/**
+ * Returns whether the event re-registers a suspect: a timed-out instance that was still listed in
+ * the catalog. An instance that is no longer listed counts as an ordinary join.
+ */
 function isReclaim({ cause, path }: TreeEvent): boolean {
   return cause === 'reclaim' && isWithin(path, SERVICES_ROOT);
 }
@@ -210,12 +222,16 @@ function isJoin(event: TreeEvent): boolean {
 }
 
 /**
- * Maps each departed instance to the bulk change in which it last left. A bulk change names only
- * three instances and the replicated records keep fifty per service, which cannot explain 200
- * simultaneous departures. The map has two generations, and the older one is dropped as a whole.
+ * Maps each deregistered instance to the bulk change (a group of instances that left together) that
+ * last included it. The index is needed because a bulk change stores only three names, and the
+ * replicated state only fifty departures per service. To bound memory, entries are kept in two
+ * maps, and the older map is dropped when the newer one is full.
  */
 export class DepartureIndex {
-  /** Bulk change number by "service/id". */
+  /**
+   * Maps an instance name ("service/id") to the sequence number of the event in which the instance
+   * left.
+   */
   #latest = new Map<string, number>();
   #previous: ReadonlyMap<string, number> = new Map();
 
@@ -291,14 +307,20 @@ export class DepartureCounts {
   }
 }
 
-/** An instance change within this time of the previous one belongs to the same bulk change. */
+/**
+ * Instances that join or leave at most this long after one another are grouped into one event (a
+ * bulk change).
+ */
 const BULK_CHANGE_GAP_MS = 10_000;
 /** Maximum duration of a bulk change, so that an hour-long rolling update is not a single event. */
 const BULK_CHANGE_SPAN_MS = 60_000;
 const NAMES_MAX = 3;
 /** Number of most common values to report per attribute. */
 const TOP_VALUES_MAX = 3;
-/** After CROWD_SAMPLE_MAX instances, only one in this many is sampled for attributes. */
+/**
+ * In a group of more than BULK_CHANGE_SAMPLE_MAX instances that join or leave together, only one
+ * further instance in this many is sampled for common attributes such as the zone.
+ */
 const SAMPLING_INTERVAL = 16;
 
 type InstanceAttributes = { readonly [Name in AttributeName]?: string | undefined };
@@ -373,8 +395,9 @@ class BulkChange {
   }
 
   /**
-   * Counts an attribute value. New values beyond the limit are ignored, because an attribute with
-   * that many values is not a common one.
+   * Increments the count of an attribute value, such as a zone name. Once the attribute has the
+   * maximum number of distinct values, new values are ignored, because the instances clearly do not
+   * share it.
    */
   #countAttribute(attribute: AttributeName, value: string): void {
     if (value.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;

@@ -1,8 +1,9 @@
 /**
- * Detects state divergence between members. At every digest marker, the member broadcasts its state
- * digest and compares it with the others. While the members disagree without a majority, it serves
- * no requests. Whether it must fence itself is checked at the end of each event-loop iteration,
- * before any response is sent.
+ * Detects state divergence between members. When a member applies a digest marker (a log entry that
+ * triggers a comparison), it broadcasts a hash of its state and compares it with the hashes of the
+ * others. While no majority agrees, it serves no requests. A member that differs from the majority
+ * stops serving (fences itself); this is checked at the end of each event-loop iteration, before
+ * any response is sent.
  */
 
 import { assert } from '../../lib/assert.js';
@@ -76,7 +77,10 @@ export class IntegrityMonitor {
     });
   }
 
-  /** Set while the members disagree without a majority. No requests are served then. */
+  /**
+   * The current state divergence, set while the members' state digests differ and no majority
+   * agrees. The member serves no requests while it is set.
+   */
   get divergence(): Divergence | undefined {
     return this.#divergence;
   }
@@ -86,9 +90,9 @@ export class IntegrityMonitor {
   }
 
   /**
-   * Whether this member may send its checkpoint to another. During a divergence, a copy could
-   * outvote the correct state. A freshly loaded state must be compared first, unless no peer has
-   * responded in time.
+   * Whether this member may send its checkpoint to another member. It may not while member states
+   * have diverged, because copying a wrong state could give it a majority. A freshly loaded state
+   * must first be confirmed by a digest comparison, unless that comparison times out.
    */
   get canServeCheckpoint(): boolean {
     if (this.#divergence !== undefined) return false;
@@ -122,8 +126,8 @@ export class IntegrityMonitor {
   }
 
   /**
-   * Returns the mismatch if this member's digest differs from the majority's, in which case it must
-   * fence itself.
+   * Returns the mismatch if this member's state digest differs from the majority's, in which case
+   * the member must stop serving (fence itself).
    */
   findLocalMismatch(): DigestMismatch | undefined {
     if (this.#deps.quarantine.isOn) return undefined;
@@ -200,9 +204,9 @@ export class DigestComparison {
   #agreedRevision = 0;
   #disagreement: Disagreement | undefined;
   #hasNewDigests = false;
-  /** Number of digest markers at which this member agreed with a majority. */
+  /** Number of state digest comparisons in which this member agreed with a majority. */
   agreements = 0;
-  /** Number of digest markers at which some member differed. */
+  /** Number of state digest comparisons in which at least one member differed. */
   mismatches = 0;
 
   constructor(deps: DigestComparisonDeps) {
@@ -257,8 +261,8 @@ export class DigestComparison {
   }
 
   /**
-   * Returns the current divergence, if any. Reachable voters that have not reported get up to
-   * DIGEST_SPLIT_MS to break the tie.
+   * Returns the current state divergence (digests differ and no majority agrees), if any. Reachable
+   * voters that have not sent their digest yet get up to DIGEST_MISMATCH_WAIT_MS to break the tie.
    */
   findDivergence(nowMs: number): Divergence | undefined {
     const disagreement = this.#disagreement;
@@ -357,12 +361,13 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       phase = 'refetching';
       changed(true);
       intake.close(QUARANTINED_FAILURE);
-      // This is the first proposal of this boot, so no client request can precede it.
+      // Propose the barrier entry whose application ends the quarantine. It is the first proposal
+      // since the process started, so no client request can precede it.
       proposeBarrier(changes, host, { deliver: () => {}, deadlineMs: Number.POSITIVE_INFINITY });
     },
     /**
-     * Returns true exactly once, when the barrier has been applied. The quarantine record can then
-     * be deleted from disk.
+     * Returns true exactly once, when the quarantined member has caught up with the leader (its
+     * barrier entry was applied). The quarantine record can then be deleted from disk.
      */
     takeRefetched(): boolean {
       if (phase !== 'refetching') return false;
@@ -398,7 +403,10 @@ export async function recordFencing(log: LogStore, reason: string): Promise<Fenc
 export class FencingLimit {
   #fencingTimesMs: number[] = [];
 
-  /** Records a fencing and returns whether the member may restart after it. */
+  /**
+   * Records that the member stopped itself because of a state mismatch. Returns true if it is still
+   * within the limit on automatic restarts.
+   */
   allows(nowMs: number): boolean {
     this.#fencingTimesMs = this.#fencingTimesMs.filter((atMs) => atMs > nowMs - FENCINGS_WINDOW_MS);
     this.#fencingTimesMs.push(nowMs);
@@ -420,11 +428,18 @@ interface DigestMarkerDeps {
  */
 export class DigestMarkerScheduler {
   readonly #deps: DigestMarkerDeps;
-  /** Revision and time of the last applied digest marker. */
+  /**
+   * Revision of the last applied digest marker, the log entry at which members compare state
+   * digests.
+   */
   #lastMarkerRevision = 0;
+  /** Time at which the last digest comparison entry was applied. */
   #lastMarkerAtMs = 0;
   #isProposed = false;
-  /** True if a marker was requested early, for example because a peer connected. */
+  /**
+   * True if a state digest comparison was requested ahead of schedule, for example because a peer
+   * connected.
+   */
   #isRequested = false;
 
   constructor(deps: DigestMarkerDeps) {
@@ -441,15 +456,19 @@ export class DigestMarkerScheduler {
     this.#isRequested = true;
   }
 
-  /** Called when the term or leader changes, because a proposed marker may have been lost. */
+  /**
+   * Schedules a new digest comparison when the term or leader changes, because the entry proposed
+   * for the previous one may have been lost.
+   */
   restart(): void {
     this.#isProposed = false;
     this.#isRequested = true;
   }
 
   /**
-   * Proposes a marker if one is due. Called on the leader. While `isDiverged` is true, markers are
-   * needed even without changes.
+   * Proposes a digest marker (the log entry that triggers a state comparison) if one is due. Called
+   * on the leader. While `isDiverged` is true, comparisons repeat even if the state has not
+   * changed.
    */
   tick(progress: {
     readonly revision: number;

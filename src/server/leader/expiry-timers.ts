@@ -28,22 +28,31 @@ interface ExpiryTimer {
   epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** Credited time at which the timeout is over. */
+  /**
+   * Time at which the session times out, on the leader's timer clock (which excludes process
+   * pauses).
+   */
   deadline: number;
-  /** Credited time at which the grace is over; Infinity while attached. */
+  /**
+   * Time at which the grace period after a disconnect ends, on the leader's timer clock. Infinity
+   * while the client is connected.
+   */
   graceDeadline: number;
   /** The timer wheel slot in which the session is checked next. */
   slot: number;
-  /** True once the expiry has been proposed. Touches are no longer acknowledged then. */
+  /**
+   * True once the session's expiry has been proposed. From then on, its heartbeats are no longer
+   * acknowledged.
+   */
   isExpiring: boolean;
   /**
-   * The attach epoch whose disconnect was already counted. Needed because reports repeat until they
-   * are resolved.
+   * Identifies, by its attach epoch, the session's connection whose disconnect was already counted.
+   * Members report a disconnect repeatedly, and it must be counted only once.
    */
   droppedEpoch: number;
 }
 
-/** A session whose timeout or grace is over. */
+/** A session whose timeout or disconnect grace period has elapsed. */
 export interface DueSession {
   readonly session: SessionId;
   readonly epoch: number;
@@ -54,11 +63,17 @@ export class SessionExpiryWheel {
   readonly #tickMs: number;
   readonly #timers = new Map<SessionId, ExpiryTimer>();
   readonly #wheel = new Map<number, Set<SessionId>>();
-  /** Credited times of recent peer closes of sessions with grace, oldest first. */
+  /**
+   * Times of recent client disconnects of sessions that have a grace period, oldest first. Used to
+   * detect a mass disconnect.
+   */
   #drops: number[] = [];
   /** Sessions whose client has closed the connection, except in a mass disconnect. */
   readonly #closed = new Set<SessionId>();
-  /** The sessions without a grace among them, which are counted apart. */
+  /**
+   * Disconnected sessions that have no grace period. They are counted separately for mass
+   * disconnect detection.
+   */
   readonly #closedWithoutGrace = new Set<SessionId>();
   #massCloseUntil = 0;
   #now = 0;
@@ -80,20 +95,23 @@ export class SessionExpiryWheel {
     return this.#timers.size;
   }
 
-  /** Credited milliseconds since this member became the leader. */
+  /** Milliseconds since this member became the leader, excluding process pauses. */
   get now(): number {
     return this.#now;
   }
 
-  /** The credited time of the session's last touch; undefined if there is no such session. */
+  /**
+   * Returns the time of the session's last heartbeat on the leader's timer clock, or undefined if
+   * the session is unknown.
+   */
   getLastTouchTime(session: SessionId): number | undefined {
     const timer = this.#timers.get(session);
     return timer && timer.deadline - timer.timeoutMs;
   }
 
   /**
-   * Returns whether the session has sent no touch for half its timeout, without having closed its
-   * connection.
+   * Returns whether the session has sent no heartbeat for half its timeout, although its client has
+   * not closed the connection.
    */
   isSilent(session: SessionId): boolean {
     const timer = this.#timers.get(session);
@@ -114,8 +132,8 @@ export class SessionExpiryWheel {
   }
 
   /**
-   * Starts the timers of all sessions on a new leader. Many detached sessions indicate a mass
-   * disconnect that began earlier.
+   * Starts the expiry timers of all sessions on a new leader. If many sessions are already
+   * disconnected, a mass disconnect is assumed and grace periods are suspended.
    */
   startAll(sessions: Iterable<TimedSession>): void {
     let detached = 0;
@@ -158,8 +176,9 @@ export class SessionExpiryWheel {
   }
 
   /**
-   * Resets a session's timer. Returns false if the session is unknown, has moved or is expiring;
-   * the touch must not be acknowledged then.
+   * Resets a session's expiry timer on a heartbeat. Returns false if the session is unknown, has
+   * moved to another connection or is already expiring; the heartbeat must not be acknowledged in
+   * that case.
    */
   touch(session: SessionId, epoch: number): boolean {
     const timer = this.#timers.get(session);
@@ -198,7 +217,10 @@ export class SessionExpiryWheel {
     this.#schedule(session, timer);
   }
 
-  /** Advances credited time by at most two ticks, so that a process pause is not counted. */
+  /**
+   * Advances the timer clock by the elapsed time, capped at two ticks so that a process pause does
+   * not expire sessions.
+   */
   advance(elapsedMs: number): void {
     this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
   }
@@ -220,8 +242,8 @@ export class SessionExpiryWheel {
   }
 
   /**
-   * Called after the quorum round. If the session is still due, marks it as expiring and returns
-   * true.
+   * Marks the session as expiring and returns true if its timer is still overdue. Called after a
+   * quorum has confirmed that this member is still the leader.
    */
   confirmExpiry({ session, epoch }: DueSession): boolean {
     const timer = this.#timers.get(session);
@@ -252,7 +274,10 @@ export class SessionExpiryWheel {
     return timer.graceDeadline <= this.#now ? 'grace' : undefined;
   }
 
-  /** Schedules a due session to be checked again soon, because its quorum round may fail. */
+  /**
+   * Schedules an overdue session to be checked again soon, because the leadership confirmation that
+   * must precede its expiry may fail.
+   */
   #scheduleRecheck(session: SessionId): void {
     const timer = this.#timers.get(session)!;
     timer.slot = this.#nextSlot + RECHECK_TICKS;
@@ -307,8 +332,8 @@ export class SessionExpiryWheel {
   }
 
   /**
-   * Suspends grace periods for as long as all clients may need to reconnect; some disconnect again
-   * while doing so.
+   * Suspends disconnect grace periods after a mass disconnect. The suspension lasts for the longest
+   * session timeout, so that all clients have time to reconnect.
    */
   #suspendGraces(): void {
     if (!this.isGraceSuspended)
@@ -338,7 +363,10 @@ interface ReaperOptions {
 
 interface IdleTimer
   extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'childrenRevision'> {
-  /** Credited time at which it has been idle for long enough. */
+  /**
+   * Time at which the idle node may be deleted, on the leader's timer clock (which excludes process
+   * pauses).
+   */
   readonly deadline: number;
   isProposed: boolean;
 }
@@ -448,17 +476,18 @@ function toOverrideKey({ service, id, revision }: Omit<ExpireOverride, 'kind'>):
 interface SessionReviewDeps {
   readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewAllSessions'> };
   /**
-   * The leader's own clock, which is never ahead of the log's timestamps. Those stay ahead long
-   * after a leader had a wrong clock, and would expire tokens that all members still accept.
+   * Returns the leader's own wall-clock time. Log timestamps are not used, because they stay ahead
+   * long after a leader had a wrong clock, and would expire tokens that all members still accept.
    */
   wallMs(): number;
   propose(body: LeaderCommand): void;
 }
 
 /**
- * After each change of the rules, when a token expires, and at the start of a term, the leader
- * checks every session once for nodes that its owner is no longer allowed to have. It proposes a
- * review of those sessions; what is removed is decided when the review is applied.
+ * Creates the leader task that finds sessions owning nodes that the RBAC rules no longer permit. It
+ * scans all sessions after each rule change, when a token expires and at the start of a term. For
+ * each affected session it proposes a review command, which removes the forbidden nodes when
+ * applied.
  */
 export function createSessionReviewer({ state, wallMs, propose }: SessionReviewDeps): () => void {
   /** Version of the access rules that the current or last scan checks against. */
@@ -466,8 +495,8 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
   let iterator: Iterator<SessionReview> | undefined;
   let nextExpiry = Number.POSITIVE_INFINITY;
   /**
-   * Start time of that scan. If the clock is set back before it, a token expiry may have been
-   * skipped.
+   * Start time of the current or last session scan. If the clock is set back before this time, the
+   * scan restarts, because a token expiry may have been skipped.
    */
   let scanStartTime = 0;
   /** The returned function must be called once per session tick. */

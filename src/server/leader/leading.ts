@@ -71,7 +71,10 @@ export class LeaderDuties {
   #reaper!: Reaper;
   #reviewSessions!: () => void;
   #suspects!: SuspectMonitor;
-  /** Time of the last check for empty placeholder sessions. */
+  /**
+   * Time of the last check for placeholder sessions (clientless sessions that keep timed-out
+   * instances listed) that no longer own any node.
+   */
   #placeholdersCheckedAtMs = 0;
   /** Number of node and override expiries proposed so far. */
   reaps = 0;
@@ -81,7 +84,10 @@ export class LeaderDuties {
    * are ignored.
    */
   #leadershipCount = 0;
-  /** Callbacks that confirm the session reports received since the last session tick. */
+  /**
+   * Callbacks that acknowledge the session heartbeat reports received from members since the last
+   * session tick.
+   */
   #pendingConfirmations: ((committed: Index) => void)[] = [];
 
   constructor(deps: LeaderDutiesDeps, tuning: LeaderDutiesTuning) {
@@ -129,9 +135,10 @@ export class LeaderDuties {
   }
 
   /**
-   * Handles a member's session report. Its touches take effect immediately, and are confirmed once
-   * a later quorum round succeeds. All reports of one session tick share a round, because each
-   * round costs a heartbeat exchange with every member.
+   * Handles a member's report of session heartbeats and disconnects. Heartbeats take effect
+   * immediately, and are acknowledged after a quorum next confirms this leader. All reports of one
+   * session tick share that confirmation, because each one costs a message exchange with every
+   * member.
    */
   report(from: MemberId, report: SessionReport): void {
     if (!this.#isOpen) return;
@@ -213,7 +220,10 @@ export class LeaderDuties {
     if (this.#isOpen) this.#sessionTimers.end(session);
   }
 
-  /** A request of the session was applied, which counts as a touch (contract S7). */
+  /**
+   * Resets the session's expiry timer because one of its requests was applied, which counts as a
+   * heartbeat (contract S7).
+   */
   sessionActive(session: SessionId, epoch: number): void {
     if (this.#isOpen) this.#sessionTimers.touch(session, epoch);
   }
@@ -260,8 +270,9 @@ export class LeaderDuties {
   }
 
   /**
-   * A placeholder session's timeout continues across leader changes, but at least a minute remains
-   * so that servers can re-register.
+   * Returns the timer settings for a session. A placeholder session (a clientless session that
+   * keeps instances listed) keeps its remaining timeout across leader changes, but gets at least a
+   * minute so that the instances can re-register.
    */
   #toTimedSession(view: SessionInfo): TimedSession {
     if (!view.isPlaceholder) return view;
@@ -312,11 +323,15 @@ export class LeaderDuties {
   }
 }
 
-/** Interval between checks for empty placeholder sessions. */
+/**
+ * Interval at which the leader looks for placeholder sessions (clientless sessions that keep
+ * timed-out instances listed) that no longer own any node, in order to end them.
+ */
 const PLACEHOLDER_CHECK_INTERVAL_MS = 1_000;
 /**
- * Maximum number of placeholder sessions ended per check. It equals the number of sessions that can
- * expire between two checks.
+ * Maximum number of empty placeholder (clientless) sessions that the leader ends per periodic
+ * check. It equals the number of sessions that can expire between two checks, so no backlog builds
+ * up.
  */
 const PLACEHOLDER_EXPIRIES_MAX = 10 * EXPIRIES_PER_TICK_MAX;
 
@@ -384,8 +399,8 @@ export class Leadership {
   readonly #responsiveWindowMs: number;
   #lastSeenLeader: { readonly leader: MemberId | undefined; readonly term: number };
   /**
-   * The index at which the leader duties start once it is applied. Undefined unless this member is
-   * a leader that has committed an entry in its term.
+   * Log index that must be applied before the leader starts accepting commands and running session
+   * timers. Undefined unless this member is a leader that has committed an entry in its term.
    */
   #openAt: number | undefined;
   #isDiskStalled = false;

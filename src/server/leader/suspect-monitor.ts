@@ -1,14 +1,15 @@
 /**
- * The leader's control loop for suspects. It applies `selectSuspects` to each service that has
- * some, and proposes the entries that list, unlist and end them. Its timers are volatile, and count
- * credited time like session timers.
+ * The leader's control loop for suspects (timed-out instances that may still be alive). It applies
+ * `selectSuspects` to each service that has any, and proposes the log entries that list them in the
+ * catalog, unlist them or remove them. Its timers are not replicated and, like session timers,
+ * exclude process pauses.
  *
- * Instances that are cut off together time out, and come back, one after another. So that the list
- * does not shrink to one instance in between, a suspect can be *held*: it stays listed for at most
- * one of its own timeouts although the rule would not serve it.
+ * Instances behind one network partition time out, and come back, one after another. So that the
+ * instance list does not shrink to one in between, a suspect can be *held*: it stays listed for at
+ * most one more session timeout, although `selectSuspects` would not select it.
  *
  * An evaluation reads all suspects of a service. To keep the event loop responsive in a mass
- * timeout, a large service is evaluated less often, and many services take turns.
+ * timeout, a large service is evaluated less often, and services are evaluated round-robin.
  */
 
 import { getSide, parseSplit } from '../../catalog/split.js';
@@ -30,24 +31,38 @@ import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
 
 /**
- * Interval at which a service is evaluated even without a change, because an override of an
- * unlisted suspect produces no event.
+ * Interval at which a service's timed-out instances are re-evaluated even without a change event.
+ * Polling is needed because draining or blocking an instance that is not listed in the catalog
+ * produces no event.
  */
 const EVALUATE_EVERY_MS = 1_000;
-/** Instances and suspects that are read in one tick, after which other services wait. */
+/**
+ * Maximum number of instance records that the monitor reads per tick. Services not evaluated within
+ * this budget wait for the next tick.
+ */
 const READS_PER_TICK = 4_000;
 /** The fixed cost of evaluating a service, counted as this many instance reads. */
 const READS_PER_SERVICE = 8;
-/** A result that took this many reads is used for `PAUSE_MS`, and a larger one in proportion. */
+/**
+ * Throttles the evaluation of large services: for every this many instance reads that an evaluation
+ * took, the next one is delayed by `PAUSE_MS`.
+ */
 const READS_PER_PAUSE = 2_000;
 const PAUSE_MS = 100;
-/** An unchanged service is evaluated after `EVALUATE_EVERY_MS` plus this multiple of its pause. */
+/**
+ * Backoff multiplier for unchanged services: such a service is re-evaluated after
+ * `EVALUATE_EVERY_MS` plus this many times its size-dependent throttling delay.
+ */
 const IDLE_PAUSES = 10;
-/** An expiry that has made no suspect after this long never will: the session has survived. */
+/**
+ * How long the monitor remembers a proposed session expiry. If the instance has not been recorded
+ * as timed out by then, its session survived and the entry is dropped.
+ */
 const PROPOSAL_MS_MAX = 30_000;
 /**
- * A member renews an instance's session just before it reports that a probe timed out. So a renewal
- * shows that a probe was answered only if no such report follows within this time.
+ * How long to wait after a session renewal before treating it as a successful health probe. A
+ * member also renews an instance's session just before reporting a probe timeout, so a renewal
+ * alone proves nothing.
  */
 const PROBE_REPORT_MS = 1_000;
 
@@ -57,25 +72,32 @@ export interface SuspectMonitorDeps {
     SessionExpiryWheel,
     'now' | 'isSilent' | 'isOverdue' | 'getLastTouchTime'
   >;
-  /** The leader's clock: milliseconds since 1970. */
+  /** Returns the leader's current log timestamp, in milliseconds since the Unix epoch. */
   stampMs(): number;
   propose(body: UpdateSuspect): void;
 }
 
 interface Hold {
   /**
-   * Why the suspect is held. `cut`: other instances were also missing heartbeats when it timed out,
-   * or a former leader listed it. `probe`: no other instance has responded to a probe since.
-   * `recovery`: another suspect has recovered.
+   * Why the timed-out instance is temporarily kept in the instance list. `cut`: other instances
+   * were also missing heartbeats when it timed out (a likely partition), or a former leader listed
+   * it. `probe`: no other instance has responded to a health probe since it timed out. `recovery`:
+   * another timed-out instance has just recovered.
    */
   readonly reason: 'cut' | 'probe' | 'recovery';
   readonly until: number;
-  /** For `probe`: since when other instances appear to have answered. */
+  /**
+   * Time since which other instances of the service appear to respond to health probes again. Used
+   * only when `reason` is `probe`.
+   */
   servedAt?: number | undefined;
 }
 
 interface SuspectTimer {
-  /** Revision of the suspect's row. A later timeout of the same instance gets a new timer. */
+  /**
+   * Revision at which the instance's timeout was recorded. A later timeout of the same instance
+   * gets a new timer.
+   */
   readonly revision: number;
   readonly timedOutAt: number;
   hold: Hold | undefined;
@@ -108,13 +130,22 @@ export class SuspectMonitor {
   readonly #deps: SuspectMonitorDeps;
   /** Services with suspects, by path, least recently evaluated first. */
   readonly #services = new Map<string, MonitoredService>();
-  /** Suspects of later revisions began under this leader. */
+  /**
+   * The state's revision when this member became leader. Timeouts recorded up to this revision were
+   * inherited from a previous leader.
+   */
   readonly #firstRevision: number;
-  /** Instances whose expiry was proposed with a hold, and when. */
+  /**
+   * Maps the path of each expiring instance that is to stay listed, because a partition is likely,
+   * to the time at which its expiry was proposed.
+   */
   readonly #cutOff = new Map<string, number>();
-  /** Recent results of `#servedIfSilentExpire`, for large services. */
+  /**
+   * Cached predictions, by service path, of which instances will still be served after those
+   * missing heartbeats time out. Only large services are cached.
+   */
   readonly #predictions = new Map<string, { served: ReadonlySet<string>; until: number }>();
-  /** How many instances and suspects have been read. */
+  /** Running total of instance records read, used to limit the work per tick. */
   #reads = 0;
 
   constructor(deps: SuspectMonitorDeps) {
@@ -122,7 +153,10 @@ export class SuspectMonitor {
     this.#firstRevision = deps.state.tree.revision;
   }
 
-  /** Returns the subset of the expiring sessions whose instances stay listed as suspects. */
+  /**
+   * Returns the expiring sessions whose instances should stay in the catalog as suspects (timed
+   * out, but possibly still alive).
+   */
   selectListed(sessions: readonly SessionId[]): ReadonlySet<SessionId> {
     const { members } = this.#deps.state.tree;
     const owned = sessions.flatMap((session) =>
@@ -141,7 +175,7 @@ export class SuspectMonitor {
     return listed;
   }
 
-  /** Schedules the services that an applied entry has changed for the next tick. */
+  /** Marks the services affected by the applied events for re-evaluation on the next tick. */
   applied(events: readonly TreeEvent[]): void {
     if (this.#services.size === 0) return;
     for (const { path } of events) {
@@ -198,8 +232,8 @@ export class SuspectMonitor {
   }
 
   /**
-   * Evaluates the services that are due, within this tick's read budget. Returns the suspects that
-   * should now be served.
+   * Evaluates the services that are due, within this tick's read budget. Returns the suspects
+   * (timed-out instances that may still be alive) that should now receive traffic.
    */
   #evaluateDue(): SuspectInfo[] {
     const { now } = this.#deps.sessions;
@@ -215,7 +249,10 @@ export class SuspectMonitor {
     return toList.flat();
   }
 
-  /** Plans to unlist and to end suspects. Returns those that begin to be served. */
+  /**
+   * Evaluates one service's suspects (timed-out instances that may still be alive). Queues updates
+   * for those to unlist or remove, and returns those that should start receiving traffic.
+   */
   #evaluate(path: string, monitored: MonitoredService): SuspectInfo[] {
     const { now } = this.#deps.sessions;
     const readsBefore = this.#reads;
@@ -282,7 +319,10 @@ export class SuspectMonitor {
     return { revision, timedOutAt, hold, wasSelected: false, isPending: false, isReplaced: false };
   }
 
-  /** Releases holds that have expired, or whose bridged series of staggered timeouts has ended. */
+  /**
+   * Releases holds, which keep a timed-out instance listed while other instances may be about to
+   * time out too. A hold is released when it expires or is no longer needed.
+   */
   #releaseHolds(
     service: ServiceSnapshot,
     timers: MonitoredService['timers'],
@@ -351,7 +391,8 @@ export class SuspectMonitor {
       const { path, state, tags } = instance;
       if (isSilent(instance)) suspects.push({ path, state, tags, timedOutAt });
       else responsive.push(instance);
-      // The common case, decided without reading the whole service.
+      // Fast path: without a traffic split or a minimum, one healthy instance means that no
+      // timed-out instance is served, so the rest need not be read.
       const isDecided = split === undefined && service.minimumHealthy === 0;
       if (isDecided && responsive.at(-1) === instance && isHealthy(instance)) break;
     }
@@ -369,13 +410,15 @@ export class SuspectMonitor {
   }
 
   /**
-   * The state machine ends a suspect when another instance registers at its address and port. One
-   * that did so between the suspect's last heartbeat and its timeout is found here instead, because
-   * the search covers the whole namespace.
+   * Plans to list each suspect (a timed-out instance that may still be alive), or to remove it if
+   * another instance has taken over its address and port. The state machine handles takeovers after
+   * the timeout. Those between the last heartbeat and the timeout are detected here, because that
+   * requires searching the whole namespace.
    */
   #listUnlessReplaced(root: string, suspects: readonly SuspectInfo[]): void {
     const { state, sessions } = this.#deps;
-    // Two timeouts, because a new leader restarts the session timers.
+    // Search back two session timeouts rather than one, because a leader change restarts the
+    // session timers.
     const since = suspects.reduce(
       (first, { row }) => Math.min(first, row.time - 2 * row.timeoutMs),
       Number.POSITIVE_INFINITY,
@@ -385,7 +428,8 @@ export class SuspectMonitor {
       const { row } = suspect;
       const timer = this.#getTimer(suspect);
       const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
-      // A second service of the same server went silent together with the suspect.
+      // A newer registration at the same address replaces the timed-out instance only if it kept
+      // sending heartbeats. Otherwise it is just another service of the same unreachable server.
       const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
         claimRevision > row.claimRevision &&
         (owner === NO_SESSION || (sessions.getLastTouchTime(owner) ?? 0) > silentFrom);
@@ -445,8 +489,8 @@ export class SuspectMonitor {
 }
 
 /**
- * Returns when a hold must be checked again. Holds that depend on heartbeats are checked on every
- * tick, because heartbeats produce no events.
+ * Returns when to recheck a hold, which temporarily keeps a timed-out instance listed. Holds that
+ * depend on heartbeats are checked on every tick, because heartbeats produce no events.
  */
 function getNextHoldCheckTime(hold: Hold | undefined, { split }: ServiceSnapshot): number {
   if (hold === undefined) return Number.POSITIVE_INFINITY;

@@ -85,14 +85,17 @@ export class MemberChanges {
   readonly #self: MemberId;
   readonly #deps: MembershipChangesDeps;
   /**
-   * Start of uninterrupted observation as leader. A member's silence before this time does not
-   * count.
+   * Time since which this member has been leader without a process pause. When deciding whether
+   * another member is dead, silence before this time is ignored.
    */
   #observingSinceMs: number;
   #tickedAtMs: number;
   readonly #silentMs: number;
   #pending: PendingChange[] = [];
-  /** Members waiting to join under a barred name, by name. */
+  /**
+   * Members waiting for an operator's approval to join, because their name was previously removed
+   * from the cluster. Keyed by name.
+   */
   readonly #barredJoiners = new LruCache<string, BarredJoiner>(PENDING_JOINS_MAX);
   #steppedAtMs = 0;
 
@@ -127,8 +130,9 @@ export class MemberChanges {
   }
 
   /**
-   * Responds to the changes that have been decided. Called at the end of each event-loop iteration,
-   * so that a response is sent with the messages that decided it.
+   * Responds to the membership requests whose change has been committed or has failed. Called at
+   * the end of each event-loop iteration, so that the response is sent together with that
+   * iteration's Raft messages.
    */
   settle(): void {
     if (this.#pending.length === 0) return;
@@ -408,8 +412,8 @@ export class ClusterUpgrades {
   readonly #tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>;
   #lastCheckAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * The last automatic proposal. It need not be repeated, because a leader's proposals are not lost
-   * within its term.
+   * The last automatic cluster version upgrade that this leader proposed. It is not proposed again
+   * in the same term, because a leader's proposals are not lost within its term.
    */
   #proposed: { readonly term: Term; readonly version: number } | undefined;
   #pending: PendingUpgrade[] = [];

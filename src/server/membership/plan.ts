@@ -1,6 +1,7 @@
 /**
- * Membership planning. Given a request, or on the leader's own initiative for learners, computes
- * the next cluster configuration, or a rejection with a hint. These functions have no side effects.
+ * Plans membership changes. For an operator or join request, or an automatic change such as a
+ * learner promotion, computes the next cluster configuration or a rejection with a hint. These
+ * functions have no side effects.
  *
  * Invariants: each change affects one member; no change leaves fewer reachable voters than the new
  * quorum; and a replacement never raises the quorum, because the dead voter is removed before its
@@ -38,7 +39,10 @@ export interface ClusterView {
    * it needs a checkpoint.
    */
   getLag(id: MemberId): number | undefined;
-  /** Returns the member that is waiting to join under a barred name, if any. */
+  /**
+   * Returns the member that is waiting for approval to join under this name, if any. Approval is
+   * needed after an operator has removed the name from the cluster.
+   */
   findBarredJoiner(name: string): ConfiguredMember | undefined;
 }
 
@@ -69,8 +73,9 @@ export function planMemberAction(cluster: ClusterView, action: MemberAction, nam
 }
 
 /**
- * Plans an action on a name that a joining member is taking over from a voter. Only removing a dead
- * joiner is allowed, because the replacement would never finish.
+ * Plans an operator's action when a voter and its joining replacement have the same name. The only
+ * allowed action is removing the replacement if it is dead, because it would otherwise never finish
+ * joining.
  */
 function planDuringReplacement(
   cluster: ClusterView,
@@ -343,8 +348,8 @@ function planMove(cluster: ClusterView): Plan | undefined {
 }
 
 /**
- * Plans to demote a voter above the target: an unreachable one if possible, otherwise the most
- * recently added.
+ * Plans to demote a voter to a learner if the cluster has more voters than its target. Prefers an
+ * unreachable voter, otherwise the most recently added one.
  */
 function planDemotion(cluster: ClusterView): Plan | undefined {
   const { configuration, self } = cluster;
@@ -435,7 +440,10 @@ function formatVoterAddresses({ configuration }: ClusterView): string {
   return configuration.voters.map(({ peerAddress }) => peerAddress).join(',');
 }
 
-/** Returns the configuration with the member added as a learner and its name no longer barred. */
+/**
+ * Returns the configuration with the member added as a learner, and with its name taken off the
+ * list of names that may not join.
+ */
 function withLearnerAdded(configuration: Configuration, member: ConfiguredMember): Configuration {
   const { learners, barred = [] } = configuration;
   const next = { ...configuration, learners: [...learners, member] };

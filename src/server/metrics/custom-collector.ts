@@ -1,7 +1,7 @@
 /**
  * Custom Prometheus collector for metrics whose values are stored elsewhere and read at scrape
- * time. The library's own classes must be updated on every change, and its counters can only be
- * incremented.
+ * time. It is needed because prom-client's own metric classes must be updated on every change, and
+ * its counters cannot be set to a value.
  */
 import type { Metric, Registry } from 'prom-client';
 

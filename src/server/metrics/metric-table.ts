@@ -300,7 +300,10 @@ function durationSamples({
   ];
 }
 
-/** Alerts depend on the series of unhealthy services, so these have a much higher bound. */
+/**
+ * Maximum number of unhealthy services that get their own health series. It is much higher than the
+ * limit for healthy services, because alerts depend on these series.
+ */
 const UNHEALTHY_SERVICES_MAX = 1_000;
 
 function healthSamples(services: ScrapeSnapshot['health']): Sample[] {

@@ -1,6 +1,7 @@
 /**
- * Prometheus metrics of a member. Events are counted where they occur, at the cost of an addition.
- * The member's state (`metric-table.ts`) is read once per scrape, as one snapshot.
+ * Prometheus metrics of a member. Event counters are incremented where the event occurs. Metrics
+ * derived from the member's state (defined in `metric-definitions.ts`) are read from one snapshot
+ * per scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { RecentMax, registerCustomMetric, type Sample } from './custom-collector.js';
@@ -49,7 +50,10 @@ export function createMetrics(version = 'unknown') {
     certificate,
     /** Sets the source of the backup metrics. Called if the member takes automatic backups. */
     backups,
-    /** Sets the source of scrape snapshots. Called once the member is running. */
+    /**
+     * Sets the function that reads the member's state for each Prometheus scrape. Called once the
+     * member is running.
+     */
     setSource,
     ...events,
   };
@@ -58,8 +62,8 @@ export function createMetrics(version = 'unknown') {
 type SnapshotSource = () => ScrapeSnapshot | Promise<ScrapeSnapshot>;
 
 /**
- * Registers the metric table. A scrape collects metrics in registration order, so the first one
- * takes the snapshot that all share.
+ * Registers the metrics that are read from the member's state. A scrape collects metrics in
+ * registration order, so the first metric takes a state snapshot and the others reuse it.
  */
 function registerTable(registry: Registry): (source: SnapshotSource) => void {
   let source: SnapshotSource | undefined;
@@ -189,8 +193,8 @@ type DnsQueryResult = 'answered' | 'refused' | 'failed' | 'ignored';
 interface ListenerStats {
   readonly connections: number;
   /**
-   * Number of watches as the protocol's clients see them. One such watch may map to zero or several
-   * internal watches.
+   * Number of watches as counted by this protocol's clients. It may differ from the number of
+   * internal watches, because one client watch can map to zero or several of them.
    */
   readonly watches: number;
 }
@@ -312,8 +316,9 @@ const LATENCY_BUCKETS_SECONDS = [
 ] as const;
 
 /**
- * Cardinality limits. Methods and codes are fixed sets in our own code, so these only guard against
- * bugs.
+ * Maximum number of distinct method labels in request metrics; CODES_MAX does the same for result
+ * codes. Both sets are fixed in the code, so these limits only keep a bug from causing unbounded
+ * cardinality.
  */
 const METHODS_MAX = 200;
 const CODES_MAX = 64;

@@ -51,7 +51,7 @@ export interface ScrapeSnapshot {
   readonly instances: readonly InstanceCount[];
   /** Expected and UP instance counts, for services whose settings specify an expected number. */
   readonly expectations: readonly ServiceExpectation[];
-  /** Every service of the default namespace, in order of name. */
+  /** Health of every service in the default namespace, sorted by name. */
   readonly health: readonly NamedHealth[];
   readonly departures: readonly DepartureCount[];
   readonly callers: CallerCounts;
@@ -70,7 +70,7 @@ export interface ScrapeSnapshot {
    * disk.
    */
   readonly membersMissing: number;
-  /** Tokens of all namespaces that expire soon, or have just expired. */
+  /** Number of access tokens, in all namespaces, that expire soon or have just expired. */
   readonly expiringTokens: number;
   readonly connections: Traffic &
     Pick<ConnectionLimiter, 'current' | 'limit' | 'opened' | 'refused'>;
@@ -212,8 +212,8 @@ const isHealthyMember = ({ reachable, status }: MemberView): boolean =>
   reachable && status.role !== 'quarantined' && status.disk === 'ok';
 
 /**
- * Maximum number of services without an expected count whose instances are counted. The rest would
- * get no series anyway.
+ * Maximum number of services whose instances are counted for metrics; further services would get no
+ * series anyway. Services with an expected instance count are always counted.
  */
 const SERVICES_MAX = 200;
 const PAGE_OPTIONS = {
@@ -248,7 +248,10 @@ export async function countInstances(
   return { instances, expectations };
 }
 
-/** The first evaluation of a service decodes its instances, so this pauses between services. */
+/**
+ * Returns the health of every service. It periodically yields to the event loop, because the first
+ * health evaluation of a service decodes all its instances.
+ */
 async function readHealth(
   core: () => Member['core'],
   yieldToEventLoop: () => Promise<unknown>,

@@ -74,7 +74,8 @@ function describeSubject(request: object): string {
 }
 
 /**
- * Returns the node, service or instance that an operation concerns. For a batch, names the first.
+ * Returns the path, service or instance that an operation targets, for the slow request log. For a
+ * batch, returns the target of the first operation and the number of the others.
  */
 function describeTarget(operation: object): string {
   const { path, service, id, operations, queries } = operation as Readonly<Record<string, unknown>>;

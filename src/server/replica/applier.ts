@@ -97,8 +97,8 @@ export class Applier {
     if (batch === undefined) return;
     const isConfigChange = batch.kind === 'configuration';
     const configuration = isConfigChange ? readConfiguration(batch) : this.#appliedAt.configuration;
-    // A leader's no-op may have a timestamp older than the state, because a leader with an empty
-    // log does not know that time.
+    // Never let the state's timestamp decrease. A new leader's no-op entry may carry an older
+    // timestamp, because a leader with an empty log does not know the time of the last entry.
     const time = Math.max(this.#appliedAt.time, batch.time);
     this.#appliedAt = { term: batch.term, time, configuration };
     const end = Math.min(batch.count, this.#appliedInBatch + STEP_ENTRIES);
@@ -128,8 +128,8 @@ export class Applier {
   }
 
   /**
-   * Fails the pending writes that the new state already includes, because their outcomes are
-   * unknown.
+   * Fails the pending writes that a newly installed checkpoint already includes. They were never
+   * applied on this member, so their outcomes are unknown.
    */
   #failReplacedWrites(): void {
     const { changes, reads, state } = this.#deps;
@@ -146,8 +146,8 @@ export class Applier {
   }
 
   /**
-   * Applies a range of commands. Throws NEWER_VERSION, before applying it, at an entry that this
-   * build cannot read.
+   * Applies the commands in the given range of a log batch. On reaching an entry that needs a newer
+   * build, throws NEWER_VERSION without applying that entry.
    */
   #applyCommands(batch: LogBatch, from: number, to: number): void {
     const tree = this.#deps.state.tree;
@@ -202,7 +202,10 @@ export class Applier {
     connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision });
   }
 
-  /** Returns whether the command is the next one that this boot of this member is waiting for. */
+  /**
+   * Returns whether the command is the next pending write that this member's current process
+   * submitted.
+   */
   #isFromThisMember({ origin: { member, boot, number } }: Envelope): boolean {
     const { changes } = this.#deps;
     return number === changes.applied + 1 && member === changes.member && boot === changes.boot;

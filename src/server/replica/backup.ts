@@ -23,8 +23,9 @@ export interface BackupDeps {
 }
 
 /**
- * Retries span three seconds, because a state that cannot be compared with any peer is trusted
- * after two.
+ * Number of retries for opening the checkpoint for a backup. They span three seconds, because a
+ * member refuses to serve a checkpoint for up to two seconds while it waits to compare its state
+ * with its peers.
  */
 const SERVE_ATTEMPTS = 12;
 const SERVE_RETRY_MS = 250;

@@ -1,9 +1,9 @@
 /**
  * Takes incremental checkpoints, which keep log replay at startup short. When enough has changed,
- * the dirty rows are frozen, encoded in slices between event-loop iterations, and saved as one
- * atomic batch with their index and digest (build rule R21). The log is then compacted up to an
- * earlier checkpoint, if enough log remains after it. It also serves the latest checkpoint to
- * members that have fallen behind the log.
+ * the changed rows are captured, encoded in slices between event-loop iterations, and saved as one
+ * atomic batch with their log index and digest (build rule R21). The Raft log is then compacted up
+ * to an earlier checkpoint, if enough log remains after it. The checkpointer also serves the latest
+ * checkpoint to members that have fallen behind the log.
  */
 
 import { encodeCheckpointMeta, encodeRows } from '../../codec/checkpoint.js';
@@ -59,7 +59,7 @@ export class Checkpointer {
   #isSuspended = false;
   /** Callers waiting for a checkpoint at or after a given index. */
   #waiters: { readonly index: Index; readonly resolve: () => void }[] = [];
-  /** Checkpoint count, plus the duration (from freezing to durable) and size of the latest one. */
+  /** Number of checkpoints taken, and the duration and size of the latest one. */
   #stats = { taken: 0, tookMs: 0, bytes: 0 };
   /** Snapshots that peers are fetching, by index. The log after the oldest one must be retained. */
   readonly #pinned = new Map<number, PinnedSnapshot>();
@@ -95,7 +95,9 @@ export class Checkpointer {
     return new Promise((resolve) => this.#waiters.push({ index, resolve }));
   }
 
-  /** Starts a checkpoint if one is due. Called after every step of the core. */
+  /**
+   * Starts a checkpoint if one is due. Called each time the member has processed a batch of inputs.
+   */
   maybeCheckpoint(sources: CheckpointSources, onError: (error: unknown) => void): void {
     if (this.#waiters.length > 0) this.#resolveWaiters();
     if (this.#inProgress !== undefined || this.#isSuspended || !this.#isDue(sources)) return;
@@ -107,8 +109,8 @@ export class Checkpointer {
   }
 
   /**
-   * Waits for the checkpoint in progress and blocks new ones until `installed`, so that changes to
-   * the old state cannot overwrite the state that replaces it.
+   * Waits for the checkpoint in progress and blocks new ones until `installed` is called. Used
+   * while installing a peer's checkpoint, so that changes to the old state cannot overwrite it.
    */
   async suspend(): Promise<void> {
     this.#isSuspended = true;
@@ -263,8 +265,8 @@ interface CheckpointPosition {
 }
 
 /**
- * Checkpoints that are closer together than this fraction of the retained log size are tracked as
- * one.
+ * Minimum spacing between the checkpoints that are remembered as log compaction points, as a
+ * fraction of the retained log size. It keeps the list of these points short.
  */
 const MIN_SPACING_FRACTION = 1 / 8;
 
@@ -307,7 +309,8 @@ export class LogRetention {
   }
 
   /**
-   * Resets the history after a fetched checkpoint replaced the state. The log now starts after it.
+   * Forgets all earlier checkpoints after one fetched from a peer has replaced the state, because
+   * the log now starts at that checkpoint.
    */
   restart(meta: SnapshotMeta): void {
     this.#earlier = [];

@@ -69,8 +69,9 @@ export async function recoverMember(deps: RecoveryDeps) {
 }
 
 /**
- * Throws NEWER_VERSION if the data needs a newer build. Even an uncommitted entry counts, because
- * it is proposed only after all members support its version.
+ * Throws NEWER_VERSION if the checkpoint or log on disk needs a newer build. Uncommitted entries
+ * are checked too, because an entry is proposed only after all members have claimed support for its
+ * version.
  */
 export function ensureSupportedVersion({ recovered, checkpoint }: OpenedLog, known: number): void {
   const needed = checkpoint?.formatVersion ?? 0;
@@ -288,7 +289,8 @@ class CheckpointTransfer {
         await this.#add(next.value);
       }
     } finally {
-      // Do not await this: behind a dead connection it may never settle.
+      // Close the chunk stream without awaiting it, because on a dead connection the promise may
+      // never settle.
       iterator.return?.().catch(() => {});
     }
   }

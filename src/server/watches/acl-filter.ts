@@ -19,8 +19,8 @@ import type { Channel, Watch } from './watch.js';
 export class WatchAclFilter {
   readonly #tree: Tree;
   /**
-   * Filtered batches by watch channel and identities; undefined if no event remains. Valid only for
-   * one revision of the ACLs.
+   * Cache of ACL-filtered event batches, by watch channel and client identities; an entry is
+   * undefined if no event is visible. Cleared whenever the tree's revision changes.
    */
   #filteredCache = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
   #cacheRevision = 0;
@@ -121,12 +121,12 @@ export class WatchAclFilter {
     return ({ type, path, aclId, stat: { createRevision } }) => {
       if (!isByName && !allows(aclId)) return false;
       let chainNode: AclChainNode | undefined = this.#getAclChain(path, channel, cache);
-      // A deleted node's last ACL is in its event, and names are visible to any client that may
-      // read the parent.
+      // Start the check at the parent if the node's own ACL is not needed here: a deletion event
+      // carries that ACL itself, and a name is visible to any client that may read the parent.
       if (isByName || type === 'deleted') chainNode = chainNode?.parent;
       for (; chainNode !== undefined; chainNode = chainNode.parent) {
-        // If this ancestor was created after the node, the node was under an earlier one at the
-        // same path, whose ACL applies.
+        // An ancestor that is newer than the event's node has been deleted and recreated since, so
+        // check the ACL of the deleted ancestor instead.
         const isRecreated = chainNode.createdAtRevision > createRevision;
         if (!allows(isRecreated ? chainNode.previousAclId : chainNode.currentAclId)) return false;
       }
@@ -191,12 +191,7 @@ const REDACTED_STAT: Omit<NodeStat, 'kind' | 'owner'> = {
   incarnation: NO_REVISION,
 };
 
-/**
- * The path and scope of a watch. A client with `register` but not `read` may watch the single node
- * of its instance ID. It sees its own instance in full, and only the address of another client's,
- * as in an ID_IN_USE error. It may also check whether the parent nodes exist, which ZooKeeper
- * clients do before creating the node.
- */
+/** The path and scope of a watch, as needed for authorization. */
 interface WatchTarget {
   readonly path: string;
   readonly scope: WatchScope;
@@ -204,7 +199,11 @@ interface WatchTarget {
 
 type PermissionChecker = Pick<Tree['rbac'], 'isAllowed'>;
 
-/** Returns whether the client may watch this node only because it has the `register` permission. */
+/**
+ * Returns whether the client may watch this instance node only through its `register` permission,
+ * without having `read`. Such a client sees its own instance in full, but only the address of an
+ * instance that another client registered, as in an ID_IN_USE error.
+ */
 export function canWatchAsRegistrant(
   permissions: PermissionChecker,
   identities: readonly string[],

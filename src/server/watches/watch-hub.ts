@@ -1,9 +1,9 @@
 /**
- * Delivers tree events to watches. Watches with the same path and scope share a channel, so each
- * revision produces one batch, which a protocol adapter encodes once. Subscribers have no queues.
- * If a connection is full, has another lagging watch, or the fan-out limit is reached, the watch
- * records its position and later catches up from the event history, together with the connection's
- * other watches.
+ * Delivers tree events to watches. Watches with the same path and scope are grouped into a channel,
+ * so each revision produces one event batch, which a protocol adapter encodes only once. Events are
+ * not queued per client. If a client's connection is full, already has a lagging watch, or the
+ * fan-out limit is reached, the watch records its last delivered revision and later catches up from
+ * the event history.
  */
 
 import { UsageCounter } from '../../admission/fair-share.js';
@@ -189,8 +189,8 @@ export class WatchHub {
     for (const watch of channel.watches) {
       if (watch.position !== undefined) continue;
       const { subscriber } = watch;
-      // A connection must receive events in revision order (contract W10), so its lagging watches
-      // come first.
+      // A connection must receive events in revision order (contract W10). If it has a lagging
+      // watch, this watch must lag too, so that they catch up together.
       const isBehind = subscriber.isBlocked || subscriber.laggingCount > 0;
       if (isBehind || remaining === 0) {
         markLagging(watch, asRevision(batch.revision - 1));
@@ -200,7 +200,8 @@ export class WatchHub {
       remaining--;
       const visibleBatch = isVisibleToAll ? batch : this.#aclFilter.filterBatch(batch, watch);
       if (visibleBatch === undefined) continue;
-      // Responses that are ready are older than this event, so send them first.
+      // Flush the connection's completed responses first, because they reflect an older revision
+      // than this event.
       subscriber.release();
       subscriber.push({ type: 'events', watch: watch.id, batch: visibleBatch });
     }
@@ -312,8 +313,8 @@ class WatchCatchUp {
   }
 
   /**
-   * Replays the next page of event history for the watches, starting at the lowest position among
-   * them.
+   * Sends the next page of missed events to a connection's lagging watches, starting at the oldest
+   * revision that any of them still needs.
    */
   #replayHistory(subscriber: Subscriber, replaying: readonly Watch[]): void {
     const after = Math.min(...replaying.map(({ position }) => position!)) as Revision;
@@ -321,7 +322,8 @@ class WatchCatchUp {
     const page = this.#tree.since(after, () => true, BATCHES_PER_PAGE);
     assert(page !== 'compacted', 'watches behind the compact revision must have been resynced');
     const groups = groupByChannel(replaying);
-    // Responses may be interleaved with events only while no watch is receiving a snapshot.
+    // Request responses can be sent between the replayed events, in revision order, only if no
+    // watch on this connection is receiving a snapshot.
     const isInOrder =
       replaying.length === subscriber.laggingCount &&
       replaying.every(({ scan }) => scan === undefined);
@@ -452,8 +454,8 @@ function readPage(
 }
 
 /**
- * Drops the nodes that the client may not read. A listing reveals their names, but a watch that
- * includes data must not report them.
+ * Converts a page of nodes to a snapshot page, dropping the nodes that the client may not read. A
+ * listing may show their names, but a watch must not, because it includes node data.
  */
 function toVisiblePage(
   tree: Tree,
@@ -504,8 +506,8 @@ class ChannelRouter<T extends EventTarget> {
   }
 
   /**
-   * Adds the event to the pending events of each matching channel. Channels that had none are
-   * appended to `touched`.
+   * Adds the event to the pending events of each watch channel that matches its path. A channel
+   * that receives its first pending event is appended to `matchedChannels`.
    */
   route(event: TreeEvent, touched: T[]): void {
     const { path } = event;

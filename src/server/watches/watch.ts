@@ -22,14 +22,17 @@ export interface Subscriber {
    * first.
    */
   readonly watches: Map<number, Watch>;
-  /** Number of those watches that cover service instances. Maintained by the watch hub. */
+  /** Number of this connection's watches that cover service instances. Maintained by `WatchHub`. */
   instanceWatchCount: number;
   /** True for the member's own watches, which do not count as subscribers. See `AttachOptions`. */
   readonly isInternal?: boolean;
   /** True while the connection is under backpressure and accepts no deliveries. */
   readonly isBlocked: boolean;
   readonly laggingCount: number;
-  /** True if the connection accepts more pages in this event-loop iteration. */
+  /**
+   * True if the connection can accept more pages of snapshot or replayed events in this event-loop
+   * iteration.
+   */
   readonly hasCapacity: boolean;
   onWatchLagging(): void;
   onWatchCaughtUp(): void;
@@ -38,14 +41,17 @@ export interface Subscriber {
   push(delivery: Delivery): void;
   pushPage(page: Delivery, bytes: number): void;
   /**
-   * Moves completed responses to the outbox, so that they precede the next delivery. `releaseOlder`
-   * moves only those older than a revision.
+   * Queues all completed request responses for sending, so that they precede the next watch event.
    */
   release(): void;
+  /**
+   * Queues for sending the completed request responses that reflect a revision older than the given
+   * one.
+   */
   releaseOlder(revision: Revision): void;
   /**
-   * Returns whether the next request is a watch that must start before any event of this revision
-   * is delivered.
+   * Returns whether the connection's next pending request is a watch that must start before any
+   * event of this revision is delivered.
    */
   hasWatchStartingBefore(revision: Revision): boolean;
 }
@@ -74,8 +80,8 @@ export interface Watch {
   /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
   /**
-   * Set while the watch receives a snapshot page by page. The client is up to date for all paths up
-   * to the cursor.
+   * Progress of the snapshot that the watch is receiving page by page, or undefined if there is
+   * none. The client is up to date for all paths up to the scan's cursor.
    */
   scan: SnapshotScan | undefined;
 }

@@ -98,11 +98,13 @@ export interface NumberedBatch {
 type Sender = Omit<Envelope, 'origin'>;
 
 /**
- * The writes that entered the cluster at this member, ordered by request number, until this member
- * applies them. Numbers increase by one within a boot and the state machine accepts only the next
- * one, so resending after a leader change, a lost frame or a stall is always safe.
+ * Queue of the writes that clients submitted to this member, held in request number order until
+ * this member applies them. Numbers increase by one from each process start, and the state machine
+ * accepts only the next number, so resending after a leader change, a lost message or a stall is
+ * always safe.
  *
- * Invariant: applied ≤ sent ≤ sealed ≤ last assigned number.
+ * Invariant, in request numbers: last applied ≤ last sent ≤ last put into a finished batch ≤ last
+ * assigned.
  */
 export class OriginQueue {
   readonly member: MemberId;
@@ -142,7 +144,7 @@ export class OriginQueue {
     return this.#last;
   }
 
-  /** The slot of the request that will be applied next. */
+  /** The pending client request whose write will be applied next. */
   get next(): Slot | undefined {
     return this.#slots.peek();
   }
@@ -172,8 +174,8 @@ export class OriginQueue {
    * sent but unapplied.
    */
   takeUnsent(windowBytes: number): NumberedBatch[] {
-    // While the window is full, keep adding to the open batch. Sealing one per event-loop iteration
-    // would cost a replication round for each.
+    // Finish the current batch only if the flow control window has room. Otherwise let it grow,
+    // because many small batches would each cost a replication round.
     if (this.#bytes < windowBytes) this.#seal();
     const toSend: NumberedBatch[] = [];
     let inFlight = 0;
@@ -190,12 +192,18 @@ export class OriginQueue {
     return toSend;
   }
 
-  /** Schedules a resend from request number `next`, or of all unapplied writes if it is omitted. */
+  /**
+   * Schedules a resend starting at request number `nextNumber`, or of all unapplied writes if it is
+   * omitted.
+   */
   rewind(next = 0): void {
     this.#sent = Math.max(this.#applied, Math.min(this.#sent, next - 1));
   }
 
-  /** Records that the entry with this request number was applied, and returns its slot. */
+  /**
+   * Records that the write with this request number was applied, and returns the pending client
+   * request that it belongs to.
+   */
   markApplied(number: number): Slot {
     assert(number === this.#applied + 1, "this member's requests must be applied in order");
     const slot = this.#slots.shift();
@@ -240,11 +248,17 @@ export class OriginQueue {
 interface OriginProgress {
   readonly boot: number;
   readonly next: number;
-  /** Whether `next` was rejected and will be resent, so that later forwards need no reply. */
+  /**
+   * True if the leader rejected the write with the next expected number. The sender already knows
+   * that it must resend, so its later writes need no reply.
+   */
   readonly isRejected: boolean;
 }
 
-/** Forwards that one member sent before this leader was ready, in request number order. */
+/**
+ * Batches of writes that one member forwarded before this leader was ready, in request number
+ * order.
+ */
 interface EarlyForwards {
   readonly forwards: Forward[];
   bytes: number;
@@ -252,8 +266,8 @@ interface EarlyForwards {
 
 interface AcceptorDeps {
   /**
-   * Returns the last applied request number of a member's boot, or 0 if that boot is newer than any
-   * seen.
+   * Returns the last applied request number from one run of a member's process, identified by its
+   * boot counter. Returns 0 if that run is newer than any seen so far.
    */
   appliedNumber(member: MemberId, boot: number): number;
   /** Appends a batch to the Raft log. Returns false if the log cannot accept it right now. */
@@ -262,10 +276,11 @@ interface AcceptorDeps {
 
 /**
  * The leader's side of write forwarding: proposes each member's commands in request number order,
- * exactly once and without gaps. Forwards that arrive before the leader is ready are buffered,
- * deduplicated and up to a size limit.
+ * exactly once and without gaps. Writes that arrive before the leader is ready are deduplicated and
+ * buffered up to a size limit.
  *
- * Invariant: for every origin, all numbers below `next` are applied or in this leader's log.
+ * Invariant: for every sending member, all request numbers below the next expected one are applied
+ * or in this leader's log.
  */
 export class ForwardAcceptor {
   readonly #deps: AcceptorDeps;
@@ -278,9 +293,9 @@ export class ForwardAcceptor {
   }
 
   /**
-   * Starts accepting, once this member is leader and has applied the first entry of its term, so
-   * that the applied state gives the next expected numbers. Returns the replies to the buffered
-   * forwards.
+   * Starts accepting forwarded writes. Call once this member is leader and has applied the first
+   * entry of its term, because the next expected request numbers are read from the applied state.
+   * Returns the replies to the writes buffered so far.
    */
   open(): readonly (readonly [MemberId, ForwardReply])[] {
     this.#progress = new Map();
@@ -303,8 +318,9 @@ export class ForwardAcceptor {
   }
 
   /**
-   * Buffers an early forward. A resend repeats everything from its first number on, so buffered
-   * forwards from that number are dropped.
+   * Buffers a batch of writes that was forwarded before this leader was ready. A resent batch
+   * repeats everything from its first request number on, so buffered batches from that number on
+   * are dropped.
    */
   #bufferEarly(from: MemberId, forward: Forward): void {
     const { boot, first, batch } = forward;
@@ -323,7 +339,8 @@ export class ForwardAcceptor {
   }
 
   /**
-   * Proposes the new part of a forward. Returns a reply only if the sender has to resend or wait.
+   * Proposes those writes of a forwarded batch that are not in the log yet. Returns a reply only if
+   * the sender has to resend or wait.
    */
   accept(from: MemberId, forward: Forward): ForwardReply | undefined {
     if (!this.#isOpen) {
@@ -348,7 +365,10 @@ export class ForwardAcceptor {
     return isProposed ? undefined : { type: 'forwardReply', boot, next, accepting: false };
   }
 
-  /** Returns the progress of a member's boot, or undefined if a newer boot has superseded it. */
+  /**
+   * Returns the next request number expected from one run of a member's process (identified by
+   * `boot`), or undefined if the member has restarted since.
+   */
   #getProgress(from: MemberId, boot: number): OriginProgress | undefined {
     const current = this.#progress.get(from);
     if (current !== undefined && current.boot > boot) return undefined;
@@ -447,8 +467,9 @@ interface ConnectionBacklog {
 
 /**
  * Admission control for writes. Writes wait here while too many bytes are in flight to the leader,
- * in total or for their quota key. Each quota key has its own queue and the queues are served
- * round-robin, so a heavy writer delays only itself. While there is capacity, nothing waits.
+ * in total or for their quota key (the client's token, certificate or address). Each quota key has
+ * its own queue and the queues are served round-robin, so a heavy writer delays only itself. While
+ * there is capacity, nothing waits.
  *
  * Invariant: the writes of one connection keep their order. All its waiting writes therefore stay
  * in one queue, even if its quota key changes meanwhile.
@@ -585,14 +606,15 @@ interface WriteGroup {
 }
 
 /**
- * Small writes are grouped up to this size, because tracking each one would cost more than the
- * precision is worth.
+ * For in-flight byte accounting, a client's consecutive small writes are tracked as one group of up
+ * to this size, because tracking each write would cost more than the precision is worth.
  */
 const GROUP_BYTES = 16 * 1024;
 
 /**
- * Tracks the bytes in flight to the leader per quota key. Every later write has to wait for them to
- * reach each log and disk.
+ * Tracks, for each client (quota key), the bytes of writes that are on their way to the leader and
+ * not yet applied. These bytes are limited because they delay all later writes until they are
+ * replicated and persisted.
  */
 class InFlightBytes {
   readonly #queue: Pick<OriginQueue, 'applied' | 'last'>;
@@ -613,7 +635,7 @@ class InFlightBytes {
     return this.#bytes.get(quotaKey);
   }
 
-  /** Accounts for the write that was last added to the origin queue. */
+  /** Adds the size of the most recently queued write to its client's in-flight bytes. */
   add(quotaKey: string, bytes: number): void {
     const { last } = this.#queue;
     const { length } = this.#groups;

@@ -142,8 +142,8 @@ export function applyBody(body: CommandBody, context: ApplyContext): Outcome {
 }
 
 /**
- * Authorizes a command. Returns undefined if it is allowed, or if the denial is only reported
- * (`context.missingGrant`).
+ * Checks that the sender may run a command, and returns a rejection if not. In `report` mode, a
+ * missing permission is only recorded in `context.missingGrant`, and the command is allowed.
  */
 export function authorizeCommand(
   body: CommandBody,

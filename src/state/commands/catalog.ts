@@ -1,7 +1,7 @@
 /**
- * Applies the commands that register, update and deregister instances. A registration's incarnation
- * is its revision. A restarted server may take over a registration that is clearly its own, and the
- * replaced registration can then no longer change anything.
+ * Applies the commands that register, update and deregister instances. Each registration is
+ * identified by its incarnation: the revision at which it was made. A restarted server may replace
+ * its own earlier registration, and requests that carry the old incarnation are then rejected.
  */
 import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
@@ -34,8 +34,8 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
       : context.takeOver(existing, { data, owner, endpoint: { address, port } });
-  // An operator override is tied to the id, so it applies to any instance that registers under that
-  // id.
+  // Look up any operator override (drain or block). It is stored by instance id, so it also applies
+  // to a new registration with that id.
   const override = context.state.overrides.get(path);
   const claim = { path, stat, tookOver: existing !== undefined };
   return { type: 'registered', ...claim, ...(override !== undefined && { override }) };
@@ -153,8 +153,8 @@ function isOwnedBySender(node: NodeRecord, context: ApplyContext): boolean {
 }
 
 /**
- * Returns whether session ownership does not restrict the request. Any client may change a static
- * instance if it knows the incarnation, and a sessionless client may change any instance.
+ * Returns whether the request may change an instance that its session does not own. This is the
+ * case if the instance is static (has no owner session) or the request was sent without a session.
  */
 function isOwnershipWaived(node: NodeRecord, context: ApplyContext): boolean {
   return node.owner === NO_SESSION || context.envelope.session === NO_SESSION;

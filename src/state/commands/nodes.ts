@@ -76,9 +76,9 @@ function checkCreateQuota(
 }
 
 /**
- * Returns whether the create replaces a suspect. ZooKeeper clients register by creating a node.
- * They cannot see a suspect that timed out, and would otherwise wait for a restored one to
- * disappear.
+ * Returns whether a create may replace the existing node because that node is a suspect (an
+ * instance that timed out or was restored from a backup). Otherwise a ZooKeeper client, which
+ * registers by creating a node, would get NODE_EXISTS until the suspect is removed.
  */
 function replacesSuspect(
   { nodeKind }: Create,
@@ -125,7 +125,8 @@ export function applyDelete(body: Delete, context: ApplyContext): DeletedOutcome
   if (node === undefined) return rejected('NO_NODE', path);
   if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
   if (node.childCount > 0) {
-    // A service that looks empty to the sender is deleted together with its suspects.
+    // ZooKeeper clients cannot see timed-out instances. If those are the node's only children, it
+    // looks empty to the client, so delete them along with it.
     const hidden = context.envelope.hidesSuspects ? context.state.hidden.childrenOf(path) : [];
     if (node.childCount > hidden.length) return rejected('NOT_EMPTY', path);
     hidden.sort((a, b) => comparePaths(a.path, b.path));
@@ -237,9 +238,9 @@ export function applyReap(body: Reap, context: ApplyContext): DeletedOutcome | D
 }
 
 /**
- * Returns whether a node may be reaped: it is childless, and is a TTL node or a container that has
- * been used. As in ZooKeeper, a container counts as used once it has had a child. A service node
- * counts as used from its first instance or settings, and is never reaped while it has settings.
+ * Returns whether a node may be deleted automatically (reaped). It must have no children, and be
+ * either a TTL node or a container node that has had a child, as in ZooKeeper. A service node
+ * qualifies if it has ever had an instance or settings, and has no settings now.
  */
 export function isReapable(node: NodeRecord): boolean {
   if (node.childCount > 0) return false;

@@ -1,6 +1,6 @@
 /**
- * Applies operator overrides of instances. Subscribers see each override that is set, replaced or
- * removed as one event.
+ * Applies the commands with which an operator drains or blocks an instance (overrides). Watchers
+ * receive one event for each override that is set, replaced or removed.
  */
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { AuditAction } from '../../model/audit-records.js';

@@ -47,8 +47,8 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
 }
 
 /**
- * Resolves which rule a removal refers to. Removing the role binding of a token's identity removes
- * the token itself, which holds the roles.
+ * Returns the kind and name of the access rule to remove. A request to remove the role binding of
+ * `token:NAME` removes the token itself, because a token's roles are stored in its own rule.
  */
 export function resolveRuleRemoval(
   { ruleKind, name }: RemoveRule,
@@ -59,9 +59,9 @@ export function resolveRuleRemoval(
 }
 
 /**
- * Resolves which rule to store. A role binding for a token's identity becomes an update of the
- * token rule, because a token's roles live in its own rule and a separate binding could not revoke
- * any of them.
+ * Returns the access rule to store for a `setRule` command. Binding roles to `token:NAME` updates
+ * the token's own rule instead, because a token's roles are stored there and a separate binding
+ * could only add to them.
  */
 export function resolveRule(
   { name, rule }: SetRule,
@@ -81,8 +81,9 @@ export function resolveRule(
 }
 
 /**
- * Fills in a rotated token's previous secret. It stays valid for the requested overlap, but never
- * beyond its original expiry. Retrying the rotation changes nothing.
+ * Returns the token rule with the hash of the old secret filled in after a rotation. The old secret
+ * stays valid for the requested overlap period, but never beyond its original expiry. Retrying the
+ * rotation changes nothing.
  */
 function withPreviousSecret(
   { previous, ...rule }: TokenRule,
@@ -99,8 +100,9 @@ function withPreviousSecret(
 }
 
 /**
- * Sets `resetRevision` if the secret is replaced without an overlap period. Any other change keeps
- * the existing value.
+ * Returns the token rule with `resetRevision` set to the current revision if the token's secret is
+ * being replaced with no overlap period for the old secret. Any other change keeps the existing
+ * `resetRevision`.
  */
 function withResetRevision(name: string, rule: TokenRule, context: ApplyContext): TokenRule {
   const { rbac } = context.state;

@@ -1,6 +1,7 @@
 /**
- * Applies the session lifecycle commands. This code never reads a clock: the leader decides when to
- * propose a command, and applying it checks that the decision is still valid (contract 5, 6).
+ * Applies the commands that open, attach, close and expire sessions. This code never reads a clock:
+ * the leader's timers decide when to propose an expiry, and applying it checks that the session has
+ * not been active since (contract 5, 6).
  */
 
 import { quotaKey } from '../../admission/fair-share.js';
@@ -87,8 +88,9 @@ export function applyClose(context: ApplyContext): DoneOutcome | RejectedOutcome
 }
 
 /**
- * Marks a session as disconnected. Ignores a report for an older attachment, from another term, or
- * for a session without a grace period.
+ * Marks a session as disconnected, which starts its grace period. Does nothing if the client has
+ * since reconnected, the command was proposed in another Raft term, or the session has no grace
+ * period.
  */
 export function applyDetach(body: DetachSession, context: ApplyContext): DoneOutcome {
   const session = context.state.sessions.get(body.session);
@@ -131,8 +133,8 @@ export function applyRevoke(
 }
 
 /**
- * Applies a leader-only review. It removes the session, or those of its registrations, that the
- * access rules no longer allow its owner, regardless of which client is attached.
+ * Rechecks a session against the current access rules, at the leader's request. Ends the session,
+ * or removes some of its instances, if its recorded identities have lost the required permissions.
  */
 export function applyReview({ session: id }: ReviewSession, context: ApplyContext): DoneOutcome {
   const session = context.state.sessions.get(id);

@@ -1,6 +1,7 @@
 /**
- * Applies the commands that create, list, unlist and remove suspects: instances that timed out but
- * may still be alive (`state/suspects.ts`).
+ * Applies the commands that manage suspects: instances that timed out but may still be alive
+ * (`state/suspects.ts`). A suspect can be listed (shown in the catalog), unlisted (tracked but not
+ * shown) or removed.
  */
 
 import { quotaKey } from '../../admission/fair-share.js';
@@ -35,8 +36,8 @@ import type { SessionRecord } from '../sessions.js';
 import { isBlocked } from './catalog.js';
 
 /**
- * Ends a session that timed out. Its instances become suspects, and all its other nodes are
- * deleted.
+ * Ends a session that timed out. Its service instances are tracked as suspects, because they may
+ * still be alive. All its other ephemeral nodes are deleted.
  */
 export function timeOutSession(
   session: SessionRecord,
@@ -66,8 +67,8 @@ export function timeOutSession(
 }
 
 /**
- * Applies a probe timeout. The instance stays listed as a suspect until the leader decides whether
- * to keep serving it.
+ * Applies a report that an instance's health probe timed out. The instance stays in the catalog,
+ * marked as suspect (possibly still alive), until the leader decides whether to keep serving it.
  */
 export function applyReportTimeout(
   body: ReportTimeout,
@@ -80,7 +81,8 @@ export function applyReportTimeout(
     return rejected('DENIED', path);
   const spec = decodeSpec(body.service, body.id, node.data);
   if (spec?.state !== 'UP' || spec.suspect === true) return DONE;
-  // Unlisting writes this data, so it must fit before the instance becomes a suspect.
+  // Check now that the instance's JSON still fits the node size limit when marked DOWN, because it
+  // is written that way if the leader later stops serving the instance.
   const downData = markAsSuspect(node.data, { state: 'DOWN' });
   if (downData === undefined) return DONE;
   const listedData = beginSuspect(node, { source: 'probe', timeoutMs: body.timeoutMs }, context);
@@ -88,7 +90,10 @@ export function applyReportTimeout(
   return DONE;
 }
 
-/** Returns the node's data as a listed suspect, or undefined if the node does not become one. */
+/**
+ * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
+ * with the suspect flag added. Returns undefined if the instance does not qualify.
+ */
 function beginSuspect(
   node: NodeRecord,
   { source, timeoutMs }: Pick<SuspectRow, 'source' | 'timeoutMs'>,
@@ -134,7 +139,10 @@ export function applyUpdateSuspect(
   return DONE;
 }
 
-/** Lists a suspect in the catalog. Returns false if the instance may not return to it. */
+/**
+ * Puts a suspect (a timed-out instance that may still be alive) back in the catalog. Returns false
+ * if that is not allowed, for example because an operator blocked it.
+ */
 function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { path, source, acl, identities } = row;
   const { nodes, overrides } = context.state;
@@ -178,9 +186,10 @@ function endSuspect(row: SuspectRow, context: ApplyContext): void {
 }
 
 /**
- * Removes the suspects that this entry has made obsolete: those whose node or service a client
- * replaced or deleted, and those with the address and port of a newly registered instance. It runs
- * after every command, because raw node writes can register instances too.
+ * Stops tracking the timed-out instances (suspects) that this log entry has made obsolete: those
+ * whose node or service a client replaced or deleted, and those with the same address and port as a
+ * newly registered instance. It runs after every command, because plain node writes can register
+ * instances too.
  */
 export function endObsoleteSuspects(context: ApplyContext): void {
   const { suspects } = context.state;
@@ -210,7 +219,10 @@ function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {
   return type === 'deleted' && cause !== 'reap' && isServicesRoot(parentPath(path));
 }
 
-/** Ends all suspects of a service, listed or not, and removes its restored instances. */
+/**
+ * Removes all suspects of a service: the instances that timed out or were restored from a backup,
+ * and have not registered again.
+ */
 export function applyDropSuspects(
   body: DropSuspects,
   context: ApplyContext,

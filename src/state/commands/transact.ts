@@ -1,6 +1,6 @@
 /**
- * Applies transactions: first the guards, then the operations in order. Any rejection rolls back
- * the whole transaction (contract 10).
+ * Applies transactions: checks the guards (preconditions on nodes), then runs the operations in
+ * order. Any rejection rolls back the whole transaction (contract 10).
  */
 import { unreachable } from '../../lib/assert.js';
 import { NO_AUTHOR } from '../../model/audit-records.js';

@@ -111,8 +111,8 @@ export class NamespaceRules {
   }
 
   /**
-   * Returns the roles of a token. The token's name starts with its namespace, which must be this
-   * one.
+   * Returns the roles of an API token, or none if the token belongs to another namespace. Outside
+   * the default namespace, `id` has the form "namespace/name".
    */
   #findTokenRoles(id: string): readonly string[] {
     const namespacePrefix = this.#root === ROOT ? '' : `${toNamespaceName(this.#root)}/`;
@@ -121,8 +121,9 @@ export class NamespaceRules {
   }
 
   /**
-   * Returns the roles from prefix bindings. A wildcard binding for tokens covers only this
-   * namespace's tokens; a token of the default namespace must be bound by its full name.
+   * Returns the roles that an identity gets from wildcard role bindings such as `cert:web-*`.
+   * Wildcards match only this namespace's own tokens; a token of the default namespace must be
+   * bound by its full name.
    */
   #findRolesByPrefix(identity: string): readonly string[] {
     if (isForeignToken(this.#root, identity)) return [];

@@ -93,8 +93,8 @@ export class RbacPolicy {
   }
 
   /**
-   * Returns whether a namespace may add another rule under its fair share. The last slots are
-   * reserved for the default namespace.
+   * Returns whether a namespace may add another access rule without exceeding its fair share of
+   * `RULES_MAX`. Part of that limit is reserved for the default namespace.
    */
   hasCapacity(root: string): boolean {
     const usage = {
@@ -150,7 +150,10 @@ export class RbacPolicy {
     });
   }
 
-  /** When the first token of any namespace expires after `time`; Infinity if none does. */
+  /**
+   * Returns the earliest token expiry time later than `time`, across all namespaces, or Infinity if
+   * there is none.
+   */
   nextTokenExpiry(time: number): number {
     const unexpired = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
     return unexpired.reduce(
@@ -233,9 +236,9 @@ export class RbacPolicy {
   }
 
   /**
-   * Checks whether roles allow the action, regardless of the enforcement mode. With
-   * `isNamespaceOnly`, only that namespace's rules count, because its clients must not learn who
-   * the cluster admins are.
+   * Checks whether the client's roles allow the action, regardless of whether access control is
+   * enforced. With `isNamespaceOnly`, cluster-wide admin grants are ignored, so that a namespace's
+   * clients cannot find out who the cluster admins are.
    */
   authorize(
     identities: readonly string[],
@@ -281,7 +284,10 @@ export class RbacPolicy {
     );
   }
 
-  /** Whether a write grant names a path below `path`, which cannot exist without that ancestor. */
+  /**
+   * Returns whether the client has a write grant for a descendant of `path`. If so, it may create
+   * `path` as a missing ancestor.
+   */
   mayWriteBelow(identities: readonly string[], path: string): boolean {
     const [root, clientPath] = [extractNamespaceRoot(path), toClientPath(path)];
     return this.#getGrants(identities, root).some(
@@ -312,9 +318,9 @@ export class RbacPolicy {
   }
 
   /**
-   * Formats the actor for the audit log. The authenticated identity is included only if access
-   * control is in use. Rules of other namespaces are ignored, because the result would reveal that
-   * they exist.
+   * Formats the user name for an audit log entry. The authenticated identity is appended only if
+   * the access mode is not `open` or this namespace has access rules. Other namespaces' rules are
+   * not considered, so that the entry does not reveal that they exist.
    */
   formatAuditActor(declaredName: string, identities: readonly string[], root = ROOT): string {
     const isIdentityRelevant = this.#mode !== 'open' || this.#getNamespaceRules(root).size > 0;

@@ -57,8 +57,9 @@ export function authorizeRegister(
 }
 
 /**
- * Returns whether the registration would replace a static instance. A request that would fail with
- * ID_IN_USE anyway does not count, so it gets that error.
+ * Returns whether the registration would replace a static instance (one without a session). Returns
+ * false if the request would fail with ID_IN_USE anyway, so that the client gets that error rather
+ * than a permission error.
  */
 function displacesStatic(body: Register, { state }: ApplyContext): boolean {
   const existing = state.nodes.get(instancePath(body.service, body.id));
@@ -67,11 +68,10 @@ function displacesStatic(body: Register, { state }: ApplyContext): boolean {
 }
 
 /**
- * Authorizes updating or deregistering an instance. A request that names an actor or matches any
- * incarnation is an operator action. Knowing the incarnation does not prove ownership, because
- * every catalog reader receives it. A client that may register learns nothing new here, because
- * registering would also reveal that the id is taken. All other clients get the same denial whether
- * or not the instance exists.
+ * Authorizes updating or deregistering an instance. The owning session needs the `register`
+ * permission. Any other client needs `operate`, as does a request that sets `actor` or omits the
+ * incarnation (the registration's revision, which is public and so does not prove ownership). A
+ * client with neither permission gets the same denial whether or not the instance exists.
  */
 export function authorizeInstanceChange(
   body: Deregister | UpdateInstance,

@@ -1,7 +1,7 @@
 /**
- * Determines what the current access rules revoke: sessions whose owner has no role left, and
- * instances that the owner may no longer register. The owner is identified by the identities with
- * which the session last attached or registered, not by the client that is attached now.
+ * Finds the sessions and instances to remove after the access rules change: sessions whose owner
+ * has no role left, and instances that their owner may no longer register. A session's owner is the
+ * set of identities recorded when it last connected or registered an instance.
  */
 
 import type { RemoveRule, SetRule } from '../../model/command.js';
@@ -25,8 +25,8 @@ const NOTHING_REVOKED: RevokedResources = { isSessionRevoked: false, nodes: [] }
 
 const TOKEN_IDENTITY_PREFIX = 'token:';
 /**
- * The time used for previews, so that they show only the effect of the rule change and not of token
- * expiry.
+ * The timestamp used when previewing a rule change. No token has expired at time 0, so the preview
+ * shows only the effect of the change.
  */
 const BEFORE_ANY_EXPIRY = 0;
 
@@ -41,7 +41,8 @@ export function findRevokedResources(
   const { identities, namespace, ephemerals } = session;
   // A session without recorded identities has not created any nodes.
   if (policy.mode !== 'enforce' || identities.length === 0) return NOTHING_REVOKED;
-  // Other sessions have a connection, which is closed when its token is no longer valid.
+  // Check the token here only for sessions that have no connection (placeholder and TTL sessions).
+  // For all other sessions, the member closes the connection when the token becomes invalid.
   const isConnectionless =
     session.placeholderKind !== undefined || isTtlSessionName(session.secretHash);
   const isUnauthenticated =
@@ -118,8 +119,8 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
   const newPolicy = simulateRuleChange(state, root, change);
   const revokedCounts = new Map<NodeRecord, number>();
   for (const session of state.sessions.values()) {
-    // Skip other namespaces: a namespace's rules do not affect them, and its admin can request
-    // previews without limit.
+    // Skip the sessions of other namespaces. This namespace's rules cannot affect them, and
+    // scanning them would make previews, which are not rate limited, expensive.
     if (root !== ROOT && toNamespaceRoot(session.namespace) !== root) continue;
     const { nodes } = findRevokedResources(session, newPolicy, BEFORE_ANY_EXPIRY);
     if (nodes.length === 0) continue;

@@ -1,7 +1,7 @@
 /**
- * Operations stored in the frames of the write-ahead log (WAL), applied in order. The first frame
- * of each segment is a preamble. It repeats everything a reader still needs from older segments, so
- * that those can be deleted.
+ * The operations recorded in the write-ahead log (WAL), such as append, truncate and trim, which
+ * recovery replays in order. Each segment file starts with a preamble record that repeats
+ * everything a reader still needs from older segments, so that those can be deleted.
  */
 import { type ByteReader, type ByteWriter, decodeWith } from '../../codec/byte-buffer.js';
 import {
@@ -27,14 +27,18 @@ import type { LogBatch, SnapshotMeta } from '../../model/raft-log.js';
 export const LOG_FORMAT_VERSION = 1;
 const TEXT_BYTES_MAX = 256;
 
-/** The position of the log at the start of a segment. */
+/**
+ * The state of the Raft log at the start of a segment file: its last entry, and the snapshot (base)
+ * after which it begins.
+ */
 export interface LogPosition {
   readonly lastIndex: Index;
   /** Term of the last entry, or 0 if it is unknown after a truncation into deleted segments. */
   readonly lastTerm: Term;
   readonly base: SnapshotMeta;
   /**
-   * The checkpoint directory that the log depends on, if its base comes from an installed snapshot.
+   * The checkpoint directory that the log depends on. Set if the log begins after a snapshot that
+   * was fetched from another member.
    */
   readonly checkpoint: string | undefined;
 }
@@ -44,8 +48,8 @@ export interface Preamble {
   readonly memberId: MemberId;
   readonly number: number;
   /**
-   * Random checksum seed that never leaves the member, so that clients cannot forge frames of this
-   * segment.
+   * Random seed for this segment's checksums. It never leaves the member, so a client cannot craft
+   * data that recovery would mistake for a valid log frame.
    */
   readonly seed: number;
   readonly position: LogPosition;
@@ -167,12 +171,12 @@ interface TermSpan {
 }
 
 /**
- * Tracks the indexes and terms of the entries in the log, without their payloads. The writer uses
- * it to reject inconsistent writes, and recovery uses it to detect them. An invalid operation
+ * Tracks the indexes and terms of the entries in the Raft log, without their payloads. The writer
+ * uses it to reject inconsistent writes, and recovery uses it to detect them. An invalid operation
  * changes nothing and returns the reason.
  *
- * Invariant: base.index ≤ lastIndex; spans are consecutive, their terms increase, and the last span
- * ends at lastIndex.
+ * Invariant: the log's base (the snapshot it starts after) is at or before `lastIndex`. The index
+ * ranges in `#spans` are consecutive, their terms increase, and the last one ends at `lastIndex`.
  */
 export class LogExtent {
   #spans: TermSpan[] = [];
@@ -200,8 +204,8 @@ export class LogExtent {
   }
 
   /**
-   * True if all entries after the base are available. Some may be missing if replay started from a
-   * later segment.
+   * True if all entries after the log's starting snapshot (its base) are available. False if some
+   * were in older segment files that are missing.
    */
   get isComplete(): boolean {
     return this.#firstAvailableIndex <= this.#base.index + 1;
@@ -339,8 +343,8 @@ export class LogReplay {
   }
 
   /**
-   * Returns and clears the log batches after the base. The first batch is trimmed to start right
-   * after the base.
+   * Returns and clears the replayed log batches that follow the log's starting snapshot. The first
+   * batch is sliced to start right after that snapshot.
    */
   takeRuns(): LogBatch[] {
     const first = this.extent.position.base.index + 1;

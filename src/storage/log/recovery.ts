@@ -124,10 +124,9 @@ async function removeUnfinishedSegment(disk: Disk, number: number): Promise<void
 }
 
 /**
- * Seals the previous segment if a crash between the two steps of a segment rotation left it
- * unsealed. Without the seal, a loss of the newest segment, and of the votes in it, would go
- * undetected. Call this only once the newest segment is known to be durable, because the process
- * that created it may have died before its fsync.
+ * Writes the end-of-segment record (seal) to the previous log segment, if a crash during rotation
+ * left it without one. The seal says that a newer segment exists, so losing that segment and its
+ * votes is detected. Call this only once the newest segment has been synced to disk.
  */
 async function sealPreviousSegment(
   disk: Disk,
@@ -229,8 +228,8 @@ export interface ClosedSegment {
   readonly number: number;
   readonly bytes: number;
   /**
-   * Last log index at the end of this segment. The segment can be deleted once the log base reaches
-   * this index.
+   * Last log index at the end of this segment. The segment file can be deleted once the log has
+   * been compacted up to this index.
    */
   readonly lastIndex: Index;
 }
@@ -337,8 +336,9 @@ class SegmentLoader implements LoadedLog {
   }
 
   /**
-   * Checks whether a missing preamble is explained by a crash during segment creation, which also
-   * leaves the previous segment unsealed.
+   * Returns an error unless a segment's missing first record (preamble) is explained by a crash
+   * while the segment was being created. In that case the previous segment has no end-of-segment
+   * record (seal) either.
    */
   #checkUnfinished(last: ScanResult | undefined): string | undefined {
     const isPlausibleCrash = last === undefined ? this.#mayBeFresh : !last.sealed;
@@ -360,10 +360,10 @@ const QUARANTINE_FILE = 'quarantine.json';
 const DAMAGED_PREFIX = 'damaged-';
 
 /**
- * Persistent record that a member is in quarantine because its log or state is corrupt. It survives
- * restarts, keeps the salvaged Raft hard state, and marks the segments that are kept only for
- * diagnosis. Those segments are moved aside, and are deleted when the next quarantine begins. Only
- * `liftQuarantine` ends a quarantine, once the caller has refetched the lost data.
+ * Persistent record that a member is in quarantine (it neither votes nor serves) because its log or
+ * state is corrupt. The record survives restarts and keeps the salvaged Raft term and vote. The
+ * corrupt log segments are renamed and kept for diagnosis until the next quarantine. Only
+ * `liftQuarantine` ends a quarantine, once the lost data has been refetched.
  */
 interface Quarantine {
   readonly reason: string;
@@ -375,8 +375,8 @@ interface Quarantine {
   /** Number of the first valid segment. Segments with lower numbers are moved aside. */
   readonly firstSegment: number;
   /**
-   * True if the state is corrupt too. The next time the storage is opened, it moves the state aside
-   * and clears this flag.
+   * True if the checkpoint is corrupt as well as the log. The next time the storage is opened, it
+   * renames the checkpoint directory for diagnosis, starts with an empty one, and clears this flag.
    */
   readonly startsOver: boolean;
 }

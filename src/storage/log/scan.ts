@@ -28,14 +28,17 @@ export type ScanVerdict =
 export interface ScanResult {
   /** The segment's preamble, or `undefined` if even the first frame is incomplete. */
   readonly preamble: Preamble | undefined;
-  /** Checksum of the frame that precedes the preamble, in the previous segment. */
+  /**
+   * Checksum of the last frame of the previous log segment, as recorded in this segment's first
+   * frame. It chains the segments together.
+   */
   readonly previous: number;
   readonly operations: readonly Operation[];
   readonly hardState: HardState | undefined;
   readonly sealed: boolean;
   /**
-   * The end of the valid part of the segment. Its `previous` skips a seal frame, which is not part
-   * of the checksum chain.
+   * The position at which the segment's valid data ends and appending can resume. Its `previous`
+   * checksum ignores an end-of-segment (seal) frame, which is not part of the checksum chain.
    */
   readonly tail: SegmentTail;
   readonly lastFrame: { readonly offset: number; readonly bytes: number };
@@ -52,11 +55,10 @@ export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): ScanR
 }
 
 /**
- * Returns the newest Raft hard state in a segment, even if the segment is corrupt. `intact` is true
- * if no newer vote can have been lost, which requires that:
- * - nothing was written after its frame;
- * - no older frame follows it (that would be a misdirected write, and there may be more);
- * - its frame is not a seal, which would mean that a newer segment exists.
+ * Returns the newest Raft hard state (term and vote) in a log segment, even if the segment is
+ * corrupt. `intact` is true if no newer vote can have been lost, which requires that only zeros
+ * follow that frame, and that it is not an end-of-segment (seal) frame, which would mean that a
+ * newer segment exists.
  */
 export function salvageHardState(
   bytes: Uint8Array,
@@ -196,8 +198,8 @@ class SegmentScanner {
   }
 
   /**
-   * Classifies a zero-filled sector: it is the end of the written data, unless a later frame shows
-   * that a frame is missing here.
+   * Classifies the segment when a zero-filled sector is found where a frame should start. This is
+   * the normal end of the log, unless a valid frame follows, which means corruption.
    */
   #classifyZeroSector(): ScanVerdict {
     if (this.#hasFrameFrom(this.#offset + SECTOR_BYTES)) {

@@ -14,8 +14,8 @@ import type { HardState } from '../../model/raft-log.js';
 import { type LogPosition, type Preamble, writeOperation } from './operation.js';
 
 /**
- * Fixed checksum seed for preamble frames. Each preamble contains the seed for the later frames of
- * its segment.
+ * Fixed checksum seed for the first frame (preamble) of each log segment. That frame contains the
+ * random seed used for the segment's later frames.
  */
 export const PREAMBLE_SEED = 0x726f6c6c;
 
@@ -307,8 +307,9 @@ export function hasZeroSector(bytes: Uint8Array, start: number, end: number): bo
 }
 
 /**
- * Masks the payload in place if the frame would contain an all-zero sector, counting the padding of
- * the last sector. Returns the mask, which is nearly always 0 (unmasked).
+ * XOR-masks the payload in place if the frame would otherwise contain an all-zero sector, which
+ * recovery would mistake for unwritten space. Returns the mask, which is nearly always 0
+ * (unmasked).
  */
 function maskPayload(frame: Uint8Array, payload: Uint8Array, seed: number): number {
   if (!hasZeroSector(frame, SECTOR_BYTES, frame.length)) return 0;

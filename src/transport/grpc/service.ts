@@ -30,7 +30,10 @@ import { asUint8Array } from '../link/frame.js';
 import type { PeerAuthenticator } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
 
-/** The cluster epoch as it appears in peer messages: cluster ID, generation and nonce. */
+/**
+ * The cluster epoch, which identifies the cluster's history, as it appears in peer messages: the
+ * cluster ID, a generation that increases with each restore, and a random nonce.
+ */
 interface ClusterEpochMessage {
   readonly clusterId: string;
   readonly generation: number;
@@ -267,7 +270,8 @@ export async function callPeerOnce<Request, Response>(
 
 function describeCallError({ code, details }: ServiceError): string {
   const reason = CONNECTION_ERROR_PATTERN.exec(details)?.[1] ?? details;
-  // The address is a member's client port, or a port without HTTP/2 such as the metrics port.
+  // These errors mean that the address is not a peer port: it is a member's client port, or a port
+  // without HTTP/2 such as the metrics port.
   const isWrongPort = code === status.UNIMPLEMENTED || reason.startsWith('Protocol error');
   return isWrongPort ? WRONG_PORT_MESSAGE : reason;
 }
@@ -296,8 +300,8 @@ interface ForwardOptions {
 }
 
 /**
- * Forwards a client's request to the member that it concerns. The timeout also covers name
- * resolution, in case a DNS server does not respond.
+ * Forwards a client's request to the specific member that it is addressed to. The timeout also
+ * covers name resolution, in case a DNS server does not respond.
  */
 export async function forwardToPeer(
   forwarded: ForwardedRequest,

@@ -235,29 +235,30 @@ interface FrameSink {
 type ControlFrameKind = 'ping' | 'pong' | 'ack';
 
 /**
- * Flow control window for votes, heartbeats and responses, which may exceed the bulk window by
- * 100%.
+ * Flow control window for urgent messages (votes, heartbeats and responses). It is twice the window
+ * for bulk data, so they can still be sent when that one is full.
  */
 const URGENT_WINDOW_BYTES = 2 * PEER_WINDOW_BYTES;
 
 /**
- * Writes queued messages to a connection with flow control. At most PEER_WINDOW_BYTES of bulk data
- * are in flight (sent but unacknowledged); the peer acknowledges every PEER_TAKEN_BYTES. This
- * bounds the data ahead of a heartbeat, regardless of kernel and network buffers. Frames that are
- * ready together are sent in one write.
+ * Writes queued messages to a peer connection with flow control. At most `PEER_WINDOW_BYTES` of
+ * bulk data are sent but unacknowledged; the peer acknowledges every `PEER_WINDOW_UPDATE_BYTES`.
+ * This limits how much data a heartbeat can be stuck behind, regardless of kernel and network
+ * buffers. Frames that are ready together are sent in one write.
  */
 export class LinkWriter {
   readonly #sink: FrameSink;
   readonly #queue = new SendQueue();
   /**
-   * Control frames that are still being written. The value is true if another one of that kind was
-   * requested meanwhile.
+   * The kinds of control frame (ping, pong, ack) that are still being written to the socket. The
+   * value is true if another frame of that kind must be sent afterwards.
    */
   readonly #pendingControlFrames = new Map<ControlFrameKind, boolean>();
   /** Number of sent bytes that the peer has acknowledged. */
   #ackedBytes = 0;
-  /** Number of bytes read from the peer, and the number last acknowledged to it. */
+  /** Total number of bytes read from the peer. */
   #readBytes = 0;
+  /** The value of `#readBytes` that was last acknowledged to the peer. */
   #reportedReadBytes = 0;
   #isOpen = true;
   sentBytes = 0;

@@ -1,8 +1,8 @@
 /**
- * An inbound peer link: validates and responds to the peer's hello, then delivers its messages. A
- * protocol violation closes the link with a reason. Only one process may act as a given member: the
- * one that listens at the member's address wins; otherwise the first to connect wins for as long as
- * it responds to pings.
+ * An inbound peer link: validates and responds to the peer's handshake (hello), then delivers its
+ * messages. A protocol violation closes the link with a reason. If two processes claim the same
+ * member ID, the one that listens at the member's configured address is accepted; otherwise the
+ * existing connection is kept while it responds to pings.
  */
 import type { Socket } from 'node:net';
 import { formatRemoteAddress } from '../../lib/net/address.js';
@@ -48,8 +48,8 @@ export interface InboundLinkOptions {
 /** Maximum time between accepting a connection and receiving the peer's hello. */
 const HELLO_TIMEOUT_MS = 2_000;
 /**
- * Time within which a live process responds to a ping. It must be shorter than the time a dialing
- * peer waits for our hello.
+ * Timeout for the ping that checks whether an existing link is alive when the same member connects
+ * again. It must be shorter than the dialing peer's handshake timeout.
  */
 const LIVENESS_TIMEOUT_MS = 500;
 

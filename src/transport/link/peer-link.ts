@@ -45,8 +45,8 @@ interface LinkOptions {
 const REDIAL_DELAYS_MS = [5, 20, 50, 100, 200, 500] as const;
 const REDIAL_DELAY_MS_MAX = 500;
 /**
- * A link that closes sooner than this counts as another failure, so that a rejected peer does not
- * cause a busy loop.
+ * A link that closes sooner than this after connecting does not reset the redial backoff, so that a
+ * rejected peer does not cause a busy loop.
  */
 const STABLE_LINK_MS = 1_000;
 const DROP_LOG_INTERVAL_MS = 1_000;

@@ -31,11 +31,14 @@ import { TrafficGenerator } from '../../support/traffic.js';
 const SETUP_TIMEOUT_MS = 600_000;
 const SCENARIO_TIMEOUT_MS = 180_000;
 /**
- * How long each member outage is observed: longer than the 3 s checks that keep the registrations
- * alive.
+ * How long the test observes the clients after it kills a member. This exceeds the 3 s health
+ * checks that keep the Consul registrations alive.
  */
 const OUTAGE_MS = 5_000;
-/** How long a deregistered server keeps running for its last callers. */
+/**
+ * How long a server keeps running after it is deregistered, so that callers with an outdated
+ * instance list do not fail.
+ */
 const LINGER_MS = 2_000;
 const NAMES = ['go', 'python', 'npm', 'template', 'prometheus', 'traefik'] as const;
 

@@ -1,7 +1,7 @@
 /**
- * Tests migrating services one by one from a running Consul, while Rollcall's callers see all of
- * them throughout. Uses the last freely licensed Consul version, `rollcall mirror`, and a service
- * that moves its registration to a member.
+ * Tests a gradual migration from Consul to Rollcall, during which Rollcall's callers must see every
+ * instance. `rollcall mirror` copies instances from a real Consul (the last freely licensed
+ * version), and one instance then registers with Rollcall directly.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

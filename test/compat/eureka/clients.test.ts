@@ -108,7 +108,7 @@ async function startAll(): Promise<void> {
   cleanups.push(() => sdkClient.close());
   const ports = await freePorts(2 + clients.length);
   serverPort = ports.pop()!;
-  // The last member is the one that is never killed.
+  // Prometheus uses the last member's Eureka URL, because the test never kills that member.
   const members = cluster.members.map(({ eurekaPort }) => `http://127.0.0.1:${eurekaPort}/eureka`);
   if (describeMissingPrometheus() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
   for (const { name, command, env, missing } of clients) {

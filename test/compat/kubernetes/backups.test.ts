@@ -20,8 +20,8 @@ const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster/', import.meta.url))
 const read = (path: string): string => readFileSync(join(CLUSTER_DIR, path), 'utf8');
 
 /**
- * Shell script that recreates the mounts of ProtectSystem=strict. The host's own directories are
- * hidden, not modified.
+ * Shell script that runs a member with the read-only mounts that systemd's ProtectSystem=strict
+ * creates. It hides the host's real directories behind tmpfs mounts, so they are not modified.
  */
 const SCRIPT = `
 mount --make-rprivate /

@@ -69,8 +69,9 @@ function start(command: CommandOrReason, args: readonly string[]): Program {
 }
 
 /**
- * Starts etcd. The returned `run` starts the API server and can restart it after a kill, because
- * its state is in etcd.
+ * Starts etcd as the store of a Kubernetes API server. Returns the API server's port and a `run`
+ * function that starts the API server. Calling `run` again after a kill restarts it with the same
+ * data.
  */
 async function startEtcd(): Promise<{ readonly port: number; readonly run: () => Program }> {
   const [port, etcdPort, peer] = (await freePorts(3)) as [number, number, number];
@@ -146,8 +147,9 @@ const createSlice = (name: string, pods: Readonly<Record<string, object>>) => ({
 });
 
 /**
- * Mirrors into a new test cluster. Returns helpers that wait for its instance list, wait for the
- * mirror's output, and list departures.
+ * Starts mirroring Kubernetes pods into a new Rollcall test cluster. Returns helpers that wait for
+ * an expected instance list, wait for the mirror's output, and list the IDs of deregistered
+ * instances.
  */
 async function startMirror(port: number) {
   let output = '';

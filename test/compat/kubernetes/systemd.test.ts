@@ -19,8 +19,8 @@ import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/systemd-unit.js';
 
 /**
- * Maximum exposure score, out of 100. From 20 upward, systemd-analyze starts to rate a unit as
- * exposed.
+ * Maximum security exposure score (out of 100) that `systemd-analyze security` may give the unit.
+ * From 20 upward, it starts to rate a unit as exposed.
  */
 const EXPOSURE_MAX = 20;
 const TIMEOUT_MS = 60_000;
@@ -53,8 +53,8 @@ const untilReady = (member: Process): Promise<string> =>
   member.until(({ lines }) => lines.find((line) => line.startsWith('ready')), TIMEOUT_MS);
 
 /**
- * Waits until the cluster version is raised. Until all members know each other's builds, removed
- * members are not remembered.
+ * Waits until the cluster version reaches the highest version that the members' builds support. The
+ * test needs this because the cluster does not record removed members at its initial version.
  */
 async function untilVersionRaised(endpoint: string): Promise<void> {
   const client = connect(endpoint, { tls });
@@ -104,7 +104,8 @@ test('systemd-analyze verifies the unit and rates its security exposure as low',
   const hasSystemdAnalyze = spawnSync('systemd-analyze', ['--version']).status === 0;
   skipIfMissing(context, hasSystemdAnalyze ? undefined : 'needs systemd-analyze');
   const unit = join(createTempDir(), 'rollcall.service');
-  // It wants to see the program, which is not installed here.
+  // `systemd-analyze verify` requires the unit's executable to exist. `rollcall` is not installed
+  // here, so point the unit at the built entry point.
   writeFileSync(unit, readFileSync(UNIT_FILE, 'utf8').replace('=rollcall serve', `=${MAIN} serve`));
   const verified = spawnSync('systemd-analyze', ['verify', unit], { encoding: 'utf8' });
   expect(verified).toMatchObject({ status: 0, stderr: '' });

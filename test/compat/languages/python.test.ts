@@ -1,6 +1,7 @@
 /**
  * Tests that a plain gRPC client in Python, with no Rollcall code, can register with one call, read
- * and subscribe. When it dies, its closed connection gets it deregistered within its grace period.
+ * and subscribe. When the client is killed, the member notices the closed connection and
+ * deregisters the instance after the session's grace period.
  */
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -9,8 +10,8 @@ import { formatSeconds, recordMeasurement } from '../../support/drill.js';
 import { findPython, type JsonLine, Python } from '../../support/python.js';
 
 /**
- * Session timeout of the Python client. It would stay registered this long if only missed
- * heartbeats revealed its death.
+ * Session timeout of the Python client. The test checks that a killed client is deregistered much
+ * sooner than this, because the member notices the closed connection.
  */
 const SESSION_TIMEOUT_MS = 60_000;
 

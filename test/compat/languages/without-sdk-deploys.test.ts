@@ -57,7 +57,8 @@ beforeAll(async () => {
   const token = await createToken('web', 'service');
   process.env.ROLLCALL_TOKEN = await createToken('root', 'admin');
   await processes.run('access', 'mode', 'enforce');
-  // Kubernetes Secrets often end with a newline.
+  // Append a newline to the token, as Kubernetes Secrets often do. The example programs must
+  // tolerate it.
   env = { ...process.env, ROLLCALL_TOKEN: `${token}\n` };
   client = connect(cluster.endpoints);
 }, 90_000);

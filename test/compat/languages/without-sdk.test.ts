@@ -40,8 +40,8 @@ function run(command: readonly string[], cwd: string, env?: NodeJS.ProcessEnv): 
 }
 
 /**
- * Kills the leader, then checks that instance `id` is still the same registration and that
- * `subscriber` is notified of a new instance.
+ * Kills the leader, then checks that instance `id` stayed registered without registering again, and
+ * that `subscriber` is still notified of new instances.
  */
 async function expectSurvivesLeaderKill(
   cluster: TestCluster,

@@ -71,8 +71,9 @@ test('Alertmanager accepts its configuration and routes each severity to its own
 });
 
 /**
- * Derives an alert's severity from its annotations, by the rule stated at the top of the rules
- * file.
+ * Derives an alert's expected severity from its annotations: `page` if an operator must act now,
+ * `ticket` if users are or will soon be affected, and `info` otherwise. The Prometheus rules file
+ * states the same rule at its top.
  */
 function deriveSeverity({
   hurts_users: hurts = '',

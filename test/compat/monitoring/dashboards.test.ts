@@ -2,8 +2,10 @@
  * Tests that every dashboard panel has data from real members, and that an outage is visible in
  * each panel meant to show it. A real Prometheus scrapes a cluster, a caller and this host while
  * most of a service's instances and the leader are killed. The test then runs every query as
- * Grafana would, with 15-minute windows shortened to 15 seconds. One server deregisters
- * deliberately, because instances that are lost in a mass failure stay listed as suspects.
+ * Grafana would, with 15-minute windows shortened to 15 seconds.
+ *
+ * Instances lost in a mass failure stay listed as suspects (possibly still alive), so one more
+ * server deregisters explicitly to give the panels about departed instances some data.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -56,8 +58,8 @@ const OUTAGE_PANELS = [
 ];
 
 /**
- * Panels that are empty in a healthy cluster: callers with an outdated list, and requests that
- * members rejected.
+ * Dashboard panels that may be empty, because they show only problems: callers with an outdated
+ * instance list, and requests that members rejected.
  */
 const NORMALLY_EMPTY_PANELS = [
   'Rollcall: daily overview: 4. Callers with an outdated instance list',
@@ -80,7 +82,10 @@ async function registerLocalInstance(client: Client, id: string): Promise<Regist
   return client.register('web', { address: '127.0.0.1', port }, { id });
 }
 
-/** Registers three instances and never renews them, so that they are served as suspects. */
+/**
+ * Registers three instances with a TTL and never renews them, so that they become suspects
+ * (timed-out instances that are still listed because they may be alive).
+ */
 async function registerExpiring(httpAddress: string): Promise<void> {
   for (const port of [1, 2, 3]) {
     const url = `http://${httpAddress}/api/v1/services/silent/instances/${port}`;
@@ -180,8 +185,9 @@ test('every dashboard panel has data, and the outage panels reflect the loss of 
   const cluster = await TestCluster.start();
   const leader = await cluster.untilLeader();
   const others = cluster.members.filter(({ name }) => name !== leader);
-  // Prometheus does not see a caller's first report to a member as an increase, so the caller must
-  // use a member that stays alive.
+  // Connect the caller only to members that stay alive. After a failover, its call statistics would
+  // start a new counter series on another member, and Prometheus does not count a series' first
+  // sample as an increase.
   const client = connect(
     others.map(({ clientAddress }) => clientAddress),
     { learnMembers: false },
@@ -215,11 +221,11 @@ test('every dashboard panel has data, and the outage panels reflect the loss of 
     [...findEmptyPanels(panels, hasNodeExporter), ...findUnchangedPanels(panels)].length > 0;
     i++
   ) {
-    // Sessions known to the former leader last longer: their instances expire only after the new
-    // leader has waited for them.
+    // Wait before querying again: the new leader restarts all session timers, so the killed
+    // instances may take longer to expire.
     await sleep(RETRY_INTERVAL_MS);
-    // If Prometheus was starved of CPU for a panel's whole query window, it missed the departure,
-    // so deregister another instance.
+    // Deregister another instance for the panels to show, in case Prometheus was starved of CPU and
+    // missed the earlier deregistration.
     await (await registerLocalInstance(client, `another-${i}`)).close();
     await sleep(RETRY_INTERVAL_MS);
     panels = await queryPanels(monitoring, outageAt);

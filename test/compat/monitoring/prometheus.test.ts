@@ -19,7 +19,10 @@ import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
 const TOOLS = ['prometheus', 'prometheus-node-exporter'];
-/** Long enough for several refreshes of the target list. */
+/**
+ * How long to wait after killing members: long enough for Prometheus to refresh its target list
+ * several times.
+ */
 const SETTLE_MS = 4_000;
 
 function run(program: string, ...args: string[]): void {

@@ -1,6 +1,6 @@
 /**
- * Tests that alerts fire only when an operator is needed. None fires in 45 minutes of routine
- * activity. One fires as soon as a service is down, even though the members have just been
+ * Tests that alerts fire only when an operator is needed. No alert may fire in 45 minutes of
+ * routine activity. An alert must fire as soon as a service is down, even if the members have just
  * restarted and a partitioned member still lists the service. Uses real members and servers, and
  * feeds the members' metrics to the alert rules, with each sample standing for 15 seconds.
  */
@@ -66,7 +66,10 @@ async function restartMembers(cluster: TestCluster, recording: MetricsRecording)
   }
 }
 
-/** Counts the instances that are not suspects. */
+/**
+ * Counts the instances that are known to be alive, leaving out suspects (timed-out instances that
+ * are still listed).
+ */
 const countPresent = (instances: readonly Instance[]): number =>
   instances.filter(({ suspect }) => suspect !== true).length;
 
@@ -131,6 +134,7 @@ test('no alert fires in 45 minutes of rolling restarts, and one fires when a ser
   const isGone = async () => countPresent((await client.instances('api')).instances) === 3;
   await until(isGone, 'six have gone', 60_000);
   await recording.recordMinutes(3);
-  // Three instances are healthy, so no suspect is served.
+  // Only the service-down alert is expected: three instances are still healthy, so the cluster does
+  // not fall back to serving timed-out instances.
   expect(recording.firedAlerts()).toEqual(['busy: RollcallServiceDown']);
 }, 900_000);

@@ -263,7 +263,8 @@ test("HAProxy keeps each user on one version until that version's weight drops t
   // Start rendering only now, because the reload signal would terminate an HAProxy that is still
   // starting.
   processes.start('render', renderSpec, '--exec', `kill -USR2 ${haproxy.pid}`);
-  // HAProxy ignores the signal while it reloads, so the next change must come after that.
+  // HAProxy ignores the reload signal while a reload is in progress, so wait for this reload to
+  // finish before changing the traffic split.
   await until(() => log.split('Loading success').length > 2, 'HAProxy has reloaded');
   const users = await Promise.all(Array.from({ length: 20 }, () => sendRequest()));
   expect(new Set(users.map(({ version }) => version))).toEqual(new Set(['7', '8']));

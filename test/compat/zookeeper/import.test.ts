@@ -1,7 +1,7 @@
 /**
- * Tests importing a tree from a real ZooKeeper with its data, ACLs, versions and sequence counters,
- * and exporting it to a file and importing it again. If ZooKeeper is killed, the import only has to
- * be run again.
+ * Tests importing a tree from a real ZooKeeper with its data, ACLs, versions and sequence counters.
+ * Also tests a round trip through an export file, and that an import fails with a clear error when
+ * ZooKeeper is down.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -105,8 +105,8 @@ test(
       await waitForInstances('r1,r3,zk-c1'),
     );
     await mirror.until(({ err }) => err.includes('is reachable again') || undefined);
-    // The mirror never drops c1. Curator's own callers briefly do, because the server recreates its
-    // node when ZooKeeper is back.
+    // Instance c1 stayed alive, so every instance list since the ZooKeeper outage must contain it.
+    // The mirror hides the brief gap in which c1 recreates its node after ZooKeeper restarts.
     expect(observedLists.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
     recordMeasurement('lists that callers here were shown', observedLists.join(' | '));
     recordMeasurement("lists that Curator's callers were shown", firstCurator.lines.join(' | '));

@@ -215,8 +215,8 @@ describe('the cluster', () => {
 
   it('`status --wait` succeeds only when all members are back, and `upgrade` has nothing to do on a new cluster', async () => {
     await cluster.kill('r3');
-    // If r3 was the leader, the other members would also be reported as unhealthy until they elect
-    // a new one.
+    // Wait for a leader first: if the killed member r3 was the leader, `status` would report the
+    // other members as unhealthy too until the election ends.
     await cluster.untilLeader();
     for (const name of ['r1', 'r2']) await cluster.untilReady(name);
     const { code, err } = await processes.run('status', '--wait', '--timeout', '1s');

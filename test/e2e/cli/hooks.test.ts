@@ -83,7 +83,8 @@ describe('an --exec hook', () => {
     await setWeight(0);
     processes.start('watch', 'split', '--exec', recordingScript());
     await expect.poll(readRuns, POLL_OPTIONS).toEqual([`snapshot   [${url(7)}]`]);
-    // At 5 % the unweighted URL list stays the same, so the command does not run.
+    // A 5% traffic split changes only the weights, not the list of URLs, so the hook command does
+    // not run.
     await setWeight(5);
     await setWeight(100);
     await expect
@@ -95,8 +96,8 @@ describe('an --exec hook', () => {
     processes.start('watch', 'busy', '--exec', recordingScript(waitForReleaseScript()));
     await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(1);
     await registerThree('busy');
-    // Once another client's watch has seen all three instances, this watch has seen them too or is
-    // about to.
+    // Wait until a second client sees all three instances. By then the `rollcall watch` process has
+    // received them too, or is about to.
     await rig.client.discover('busy').ready({ min: 3 });
     release();
     await expect
@@ -162,7 +163,7 @@ describe('an --exec hook', () => {
     processes.start('watch', 'kept', '--exec', recordingScript());
     await expect.poll(readRuns, POLL_OPTIONS).toEqual([`snapshot   [${url(1)}]`]);
     await rig.cluster.kill('r1');
-    // Wait until the discovery has turned STALE.
+    // Keep the member down long enough for the watcher's cached instance list to become STALE.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     rig.cluster.start('r1');
     await rig.cluster.untilReady('r1');

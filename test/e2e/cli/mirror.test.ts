@@ -1,6 +1,7 @@
 /**
- * Tests that when mirrors are killed or stopped, catalog watchers never see an instance leave,
- * because the next mirror takes over the instances in place.
+ * Tests failover of `rollcall mirror`, which copies instances from another registry. When a mirror
+ * process is killed or stopped, the next one takes over its instances, so watchers never see them
+ * deregistered.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
@@ -50,7 +51,8 @@ test('a standby mirror takes over when the active one is killed, and no instance
   );
   const third = processes.start('mirror', sourceUrl, '--as', 'old');
   await third.until(({ lines }) => /^old\b\D*2\b/.test(lines[0] ?? '') || undefined);
-  // A takeover re-registers each instance in place, which shows only as a change event.
+  // A mirror process that takes over re-registers the existing instances, which watchers see only
+  // as change events.
   expect(events.filter((event) => !event.startsWith('change '))).toEqual([
     'join old-one',
     'join old-two',

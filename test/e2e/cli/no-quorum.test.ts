@@ -16,7 +16,7 @@ beforeAll(async () => {
   const cluster = await TestCluster.start({ members: 2, onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   await cluster.kill('r2');
-  // For a moment r1 still believes that it has a quorum.
+  // Wait until the surviving member r1 notices that it has lost its quorum.
   const readinessUrl = `http://${cluster.member('r1').httpAddress}/readyz`;
   await until(async () => !(await fetch(readinessUrl)).ok, 'r1 knows that it has no quorum');
 });

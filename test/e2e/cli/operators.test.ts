@@ -73,7 +73,10 @@ interface WhyRow {
   readonly departures: { readonly reason: string }[];
 }
 
-/** The result of `why` once `isReady` accepts it. */
+/**
+ * Polls `rollcall why` for the instance until `isReady` accepts the JSON output, and returns that
+ * output.
+ */
 function waitForWhy(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow> {
   return until(async () => {
     const row = JSON.parse(
@@ -238,7 +241,8 @@ describe('rollcall why', () => {
   it('`why` for an unknown name suggests a similar one and states how far back the records go', async () => {
     const { code, err } = await run('why', 'web/kiled');
     expect(code).toBe(1);
-    // How many departures are recorded depends on the load.
+    // Redact the number of recorded deregistrations, which varies with the load on the test
+    // machine.
     expect(
       normalizeOutput(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g }),
     ).toMatchInlineSnapshot(`
@@ -340,7 +344,8 @@ describe('services and sessions', () => {
         "field x-owner: unset -> "ann"",
       ]
     `);
-    // The watch of an earlier test is the subscriber.
+    // The one subscriber in the output is the `rollcall watch` process that an earlier test
+    // started.
     expect(normalizeOutput((await runForLines(...setArgs)).at(-1))).toMatchInlineSnapshot(
       `"web: 1 subscriber is notified; version 1, revision <revision>"`,
     );

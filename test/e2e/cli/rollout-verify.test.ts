@@ -1,6 +1,7 @@
 /**
- * Tests that the `--verify` command runs at each rollout step, affects the rollout only through its
- * own result, and is never skipped or stored.
+ * Tests the `--verify` option of canary rollouts. The verification command runs at every traffic
+ * step, only its own result counts as passing or failing, and its command line is never stored in
+ * the cluster.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -77,7 +78,10 @@ function lead(command: string, signal = AbortSignal.timeout(20_000)) {
   return driveRollout({ client, service, time: systemTime, onProgress: () => {}, verify }, signal);
 }
 
-/** Starts a rollout driver whose verify command never exits, and returns the command's PID. */
+/**
+ * Runs the loop that advances the rollout, with a `--verify` command that never exits. Returns the
+ * loop's pending result and the command's PID.
+ */
 async function driveWithHangingCommand(signal?: AbortSignal) {
   const result = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
   await expect.poll(() => existsSync(file), POLL_OPTIONS).toBe(true);

@@ -27,10 +27,11 @@ async function reportCalls(endpoint: string, service: string, ok: number, failed
   const caller = connect(endpoint, { tls: false, learnMembers: false });
   const discovery = await caller.discover(service).ready();
   for (let i = 0; i < ok; i++) discovery.acquire().report('ok', 1);
-  // Acquire all calls before reporting any, because the failures eject the instance.
+  // Pick the instance for all failing calls before reporting any of them, because reported failures
+  // trigger outlier ejection.
   const calls = Array.from({ length: failed }, () => discovery.acquire());
   for (const call of calls) call.report('error', 1);
-  // Closing the client flushes its call report.
+  // Closing the client sends its pending call statistics to the cluster.
   await caller.close();
 }
 
@@ -46,8 +47,8 @@ async function createServices({ endpoints }: TestCluster): Promise<void> {
   for (let i = 0; i < 5; i++) await register('short');
   await client.admin.setService('short', { fields: { expected: '6' } });
   await client.admin.setService('unused', { minimumHealthy: 50 });
-  // Split the reports so that each member, from its own reports alone, would misjudge one of the
-  // two services.
+  // Send the call statistics to two different members, so that each would misjudge the health of
+  // one service unless the members combine their statistics.
   await reportCalls(endpoints[0]!, 'failing', 70, 0);
   await reportCalls(endpoints[1]!, 'failing', 0, 30);
   await reportCalls(endpoints[1]!, 'fine', 2_000, 0);

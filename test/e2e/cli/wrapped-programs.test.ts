@@ -19,8 +19,8 @@ import { type Process, Processes } from '../../support/processes.js';
 import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 /**
- * Interval between the requests of a polling client. It is much longer than the time that watchers
- * need to see a change.
+ * Interval between the requests of a client that polls the REST API. It is much longer than a watch
+ * takes to deliver a change, so a test can tell whether a drain waited for the polling client.
  */
 const POLL_INTERVAL_MS = 2_000;
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
@@ -154,7 +154,10 @@ describe('signals', () => {
   });
 });
 
-/** Launch scripts that ignore SIGHUP. `$0` and the following arguments are the command line. */
+/**
+ * Shell scripts that start a command with SIGHUP ignored, as nohup does. The command and its
+ * arguments are passed as `"$0" "$@"`.
+ */
 const NOHUP_LAUNCHERS = [
   ['nohup', 'nohup "$0" "$@"'],
   ['a script that ignores SIGHUP', 'trap "" HUP; "$0" "$@"; exit $?'],

@@ -11,7 +11,10 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, until } from '../../support/drill.js';
 
-/** Enough servers that each of the three members is assigned some checks. */
+/**
+ * Number of instances to register: enough that each of the three members is assigned some of their
+ * health checks.
+ */
 const SERVER_COUNT = 12;
 const MEASUREMENT_MS = 5_000;
 
@@ -49,7 +52,8 @@ test('members share Consul health checks and take over those of a killed member'
     'health check requests per server in 5 s',
     [...probeCounts.values()].join(', '),
   );
-  // If two members ran the same check, the server would get ten requests.
+  // One member probes each server about five times in five seconds. If two members ran the same
+  // check, the server would get about ten requests.
   expect(Math.max(...probeCounts.values())).toBeLessThanOrEqual(7);
   await cluster.kill('r1');
   isHealthy = false;

@@ -13,7 +13,9 @@ const IDS = Array.from({ length: 10 }, (_, i) => `orders:${8080 + i}`);
  * startup.
  */
 const CLIENT_TIMEOUT_MS = 5_000;
-/** Longer than a leader election takes. */
+/**
+ * Time for which the tests leave the cluster without a leader. It is longer than a normal election.
+ */
 const WITHOUT_LEADER_MS = 2_000;
 
 function sendRequest(

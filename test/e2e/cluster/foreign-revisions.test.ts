@@ -1,7 +1,8 @@
 /**
- * Tests that a client that returns to a replaced cluster gets the state of the new one. All members
- * are killed and new ones start with empty data directories on the same ports, once with revisions
- * below those of the old cluster and once above, while the clients keep their old revisions.
+ * Tests that a client sees the new cluster's state after its cluster is replaced. All members are
+ * killed and new ones start with empty data directories on the same ports, while the client
+ * remembers its last revision. Covers a new cluster whose revision is lower than the client's, and
+ * one whose revision is higher.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,7 +55,10 @@ interface EpochResponse<Message> {
 /** A plain gRPC client for one member of whichever cluster currently runs at the address. */
 class RawClient {
   readonly #address: string;
-  /** The cluster epoch that this client knows. It is sent with each call. */
+  /**
+   * Cluster epoch (the identifier of a cluster's revision history) that this client sends with each
+   * call. Empty to send none.
+   */
   readonly clusterEpoch: string;
 
   constructor(address: string, clusterEpoch = '') {
@@ -191,8 +195,8 @@ test(
 );
 
 /**
- * A client program that prints what it sees, and the output lines expected for each of the three
- * clusters.
+ * A client program to run while its cluster is replaced twice, and the output line that it must
+ * print for the original cluster and for each replacement.
  */
 interface ReconnectScenario {
   readonly command: (cluster: TestCluster) => readonly string[];

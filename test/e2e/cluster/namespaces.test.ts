@@ -13,7 +13,7 @@ import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 
-/** Long enough for several CLI commands in sequence. */
+/** Test timeout, long enough to run several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;
 const STAGING = ['--namespace', 'staging'] as const;
 

@@ -28,7 +28,7 @@ function createClient(endpoints: readonly string[], warnings: string[] = []): Cl
   return newClient;
 }
 
-/** Counts the warnings that report a different cluster. */
+/** Counts the SDK warnings that say that the cluster was replaced. */
 const countReplacementWarnings = (warnings: readonly string[]): number =>
   warnings.filter((text) => text.startsWith('the cluster was replaced')).length;
 

@@ -1,7 +1,7 @@
 /**
- * Tests that each CLI error comes with the hint that matches its cause. Every entry of `CAUSES` is
- * reproduced with real members, certificates and disks, and the command must print that entry's
- * hint. A cause without a reproduction does not compile.
+ * Tests that each CLI error comes with the hint that matches its cause. Every error cause in the
+ * `CAUSES` table is reproduced with real members, certificates and disks. Adding a cause without a
+ * reproduction here is a compile error.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

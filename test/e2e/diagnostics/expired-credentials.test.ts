@@ -66,13 +66,14 @@ async function registerUntilRejected(
     30_000,
   );
   await server.until(({ err }) => (err.includes('may have been deregistered') ? true : undefined));
-  // A member that has just restarted gives every session its full timeout again.
+  // Poll generously for the deregistration, because a restarted member resets every session's
+  // expiry timer.
   const runWhy = async (...flags: string[]) =>
     (await processes.run(...caFlags, 'why', `web/${id}`, ...flags)).out;
   const isRegistered = async () => JSON.parse(await runWhy('-o', 'json')).registered;
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
-  // The rejection and the hint are the last two lines, after the departure reason and the suspect
-  // status.
+  // Keep only the last two lines of the `rollcall why` output: the authentication error and the
+  // hint.
   const why = (await runWhy()).trimEnd().split('\n').slice(-2).join('\n');
   return { stderr: server.err, why: normalizeOutput(why) };
 }

@@ -36,8 +36,8 @@ let closeCluster: () => Promise<void>;
 
 const tempPath = (...names: string[]) => join(dir, ...names);
 /**
- * Returns most of a token's secret part rather than all of it, because a leak that lacks one
- * character is still a leak.
+ * Returns the first 36 characters of a token's secret, to search for in the output. Searching for a
+ * prefix also catches a leak of a slightly truncated token.
  */
 const secretPart = (token: string) => token.trim().split('.').at(-1)!.slice(0, 36);
 
@@ -191,7 +191,8 @@ test('G10: no secret appears in logs, command output, metrics, backups or data d
   for (const path of ['log', 'backups', 'cluster.backup', 'late.backup'])
     recordFiles(tempPath(path));
   for (const { dataDir } of cluster.members) recordFiles(dataDir);
-  // Sanity check of the search: a non-secret string is found in the state and in the log.
+  // Check that the leak search works: it must find a harmless string that is known to be in the
+  // stored state and in the log.
   expect(findLeaks('token root', outputs).length).toBeGreaterThan(3);
   expect(secrets.size).toBeGreaterThan(10);
   const found = [...secrets].map(([description, secret]) => [

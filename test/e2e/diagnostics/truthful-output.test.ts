@@ -1,8 +1,10 @@
 /**
  * Tests that the CLI never prints a false statement, however slow, partitioned or degraded the
- * cluster is. The members and the operator run on separate simulated hosts. r1 and the operator get
- * a tenth of a CPU, and the operator reaches only r1, through a forwarded port. Each output line is
- * checked against the state that the test has set up. ROLLCALL_ROUNDS=8 gives 200 runs.
+ * cluster is. Each output line is checked against the state that the test has set up.
+ *
+ * The members and the CLI run on separate simulated hosts. Member r1 and the CLI get a tenth of a
+ * CPU, and the CLI reaches only r1, through a forwarded port. Set ROLLCALL_ROUNDS to repeat each
+ * command.
  */
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -120,7 +120,7 @@ test('a member with an outdated build exits, its log and status explain why, and
       hint: run a newer version of Rollcall on <tmp>/r3; the directory was not modified"
   `);
   expect(log).not.toMatch(/^\s+at /m);
-  // The other members take two seconds to notice.
+  // Poll, because the other members take two seconds to notice that r3 has exited.
   await expect.poll(async () => (await runStatus(cluster)).code, { timeout: 10_000 }).toBe(1);
   const { err } = await runStatus(cluster);
   expect(normalizeOutput(err, versions)).toMatchInlineSnapshot(

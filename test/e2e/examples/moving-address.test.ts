@@ -28,19 +28,19 @@ const TIMEOUT_MS = 60_000;
 const TEST_OPTIONS = { timeout: 4 * TIMEOUT_MS };
 const SESSION_MS = 10_000;
 /**
- * Longest allowed outage: the session timeout, plus the successor's check that the address is free,
- * plus a margin for a busy machine.
+ * Longest allowed outage of the floating IP: the session timeout, plus the time the next host needs
+ * to check that the address is free, plus a margin for a busy machine.
  */
 const OUTAGE_MS_MAX = 2 * SESSION_MS;
 /**
- * Lifetime of an address that is not renewed. hold-ip.sh guarantees this bound for a host that was
- * frozen entirely.
+ * Time after which the kernel removes a floating IP that hold-ip.sh has not renewed. This limits
+ * how long a completely frozen host can keep the address.
  */
 const ADDRESS_LIFETIME_MS = 3_000;
 
 /**
- * Number of hosts per case. Each case has its own address, lock and hosts, so that all cases can
- * run concurrently.
+ * Number of simulated hosts in each failure scenario. Each scenario has its own floating IP, lock
+ * and hosts, so that all scenarios can run concurrently.
  */
 const MACHINES = { given: 5, killed: 2, hung: 2, frozen: 2, cut: 2 } as const;
 type Case = keyof typeof MACHINES;
@@ -109,7 +109,10 @@ interface FloatingIp {
   readonly lockProcesses: ReadonlyMap<string, Program>;
 }
 
-/** Starts a case and waits until the first host has the address and the others are on standby. */
+/**
+ * Starts the hosts of one failure scenario, and waits until the first host has the floating IP and
+ * the others are on standby.
+ */
 async function start(name: Case): Promise<FloatingIp> {
   const address = addressOf(name);
   const [first, ...others] = machinesOf(name) as [string, ...string[]];
@@ -174,7 +177,8 @@ describe.concurrent('a floating IP fails over and is never on two hosts', () => 
       const releasedMs = await measureFailover(floatingIp, (lockProcess) =>
         lockProcess.kill('SIGTERM'),
       );
-      // Even an idle connection has been notified that it must reconnect.
+      // The failover must also close the client's idle connection, so that the client knows to
+      // reconnect.
       expect(hasReported('disconnected')).toBe(true);
       const killedMs = await measureFailover(floatingIp, (lockProcess) =>
         process.kill(childPid(lockProcess), 'SIGKILL'),

@@ -33,7 +33,8 @@ test('a worker of the jobs example rejoins the queue after its sessions are revo
   await jobs.add('before');
   await vi.waitFor(() => expect(completedJobs).toEqual(['before']), 10_000);
   const { admin } = cluster.connect();
-  // The worker closes one session itself when it loses the other, so a revocation may fail.
+  // Ignore failed revocations: when one of the worker's two sessions is revoked, the worker may
+  // close the second one before the test revokes it.
   await Promise.allSettled(client.describe().sessions.map(({ id }) => admin.revokeSession(id)));
   await jobs.add('after');
   await vi.waitFor(() => expect(completedJobs).toEqual(['before', 'after']), 10_000);

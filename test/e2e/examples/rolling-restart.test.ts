@@ -19,7 +19,7 @@ test.each([
     expect(parseNumber(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);
     expect(parseNumber(output, /^total: (\d+) requests/m)).toBeGreaterThan(200);
     expect(output).toMatch(/, 0 failed$/m);
-    // No request needed a retry either.
+    // Every caller must report zero retries as well as zero failed requests.
     expect(output.match(/, 0 failed, 0 retries/g)).toHaveLength(callers);
   },
   60_000,

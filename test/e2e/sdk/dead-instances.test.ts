@@ -1,8 +1,9 @@
 /**
- * Tests everyday instance failures with real processes. After its grace period, or twice its
- * session timeout, no protocol serves a dead instance next to a healthy one, and no SDK call fails.
- * The scenarios share one cluster. `node test/tools/drill.mjs sdk/dead-instances` prints the
- * measured times.
+ * Tests everyday instance failures with real processes. After a crash, the recovery bound is about
+ * the session's grace period; after a hang, it is twice the session timeout. Past that bound, no
+ * protocol may return a dead instance next to a healthy one, and no SDK call may fail. The
+ * scenarios share one cluster. `node test/tools/drill.mjs sdk/dead-instances` prints the measured
+ * times.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -36,12 +37,15 @@ import { Processes } from '../../support/processes.js';
 const GRACE_MS = 1_000;
 const TIMEOUT_MS = 4_000;
 /**
- * Recovery bound after a crash: the grace period plus the time to commit the expiry and notify
- * readers. It is shorter than the session timeout.
+ * Maximum time for a crashed instance to disappear from discovery: the session's grace period, plus
+ * the time to commit the expiry and notify readers. It is shorter than the session timeout.
  */
 const AFTER_CRASH_MS = GRACE_MS + 1_500;
 const AFTER_HANG_MS = 2 * TIMEOUT_MS;
-/** How long a scenario is still observed after its recovery bound has passed. */
+/**
+ * How long a scenario keeps polling after the deadline by which dead instances must have
+ * disappeared.
+ */
 const OBSERVE_MS = 3_000;
 const READ_EVERY_MS = 250;
 const CALL_EVERY_MS = 100;
@@ -54,8 +58,9 @@ let client: Client;
 let closeCluster: () => Promise<void>;
 let addressCounter = 0;
 /**
- * All started processes. They run until the last test ends, because killing many at once would
- * suspend the grace periods of other scenarios (G3).
+ * All server processes that the tests started. They run until the last test ends, because the
+ * leader suspends grace periods when many clients disconnect at once (rule G3), which would disturb
+ * the other scenarios.
  */
 const programs: Program[] = [];
 
@@ -84,8 +89,9 @@ afterAll(async () => {
 });
 
 /**
- * Runs `rollcall render` as a process. An atomic write is a dozen consecutive file operations. In
- * this process each would wait for an event loop that is busy polling the other protocols.
+ * Runs `rollcall render` in a separate process. It writes its output atomically, with a dozen
+ * consecutive file operations. In the test process, each operation would have to wait for an event
+ * loop that is busy polling the other protocols.
  */
 function openRenderCommand({ grpc }: Listeners, service: string): View {
   const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
@@ -184,7 +190,10 @@ class Scenario {
     this.#failedAtMs = performance.now();
   }
 
-  /** Observes all protocols and the SDK's calls. Times count from the last failure. */
+  /**
+   * Asserts that every protocol stops returning dead instances, and SDK calls stop failing, within
+   * `boundMs` of the last injected failure.
+   */
   async expectRecoveryWithin(boundMs: number): Promise<void> {
     const { expect, task } = this.#context;
     const [calls, ...reads] = await Promise.all([
@@ -229,8 +238,8 @@ class Scenario {
   }
 
   /**
-   * Makes SDK calls from the moment of the failure, so that ejection and panic mode take effect.
-   * Only calls after `boundMs` are counted.
+   * Makes SDK calls from the moment of the failure, so that the load balancer's outlier ejection
+   * and panic mode take effect. Only calls made more than `boundMs` after the failure are counted.
    */
   async #call(boundMs: number) {
     const post = async ({ url }: Instance, { signal }: RunContext) =>

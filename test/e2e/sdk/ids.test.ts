@@ -19,7 +19,8 @@ const programPath = (name: string) =>
 const PROCESSES = 4;
 const GENERATORS_PER_PROCESS = 25;
 /**
- * How long a process is suspended: longer than the time range that a generator reserves in advance.
+ * How long a generator process is paused with SIGSTOP. The pause outlasts the range of timestamps
+ * that a generator reserves in advance for its IDs.
  */
 const SUSPEND_MS = 1_500;
 const ROUNDS_MIN = 6;
@@ -85,7 +86,8 @@ class GeneratorPool {
   }
 
   /**
-   * Kills a process. A process exits on its own only if it has failed, so that counts as a failure.
+   * Kills a generator process. If the process has already exited, it must have crashed, so this
+   * records a failure.
    */
   async #kill({ child }: GeneratorProcess): Promise<void> {
     const isRunning = child.exitCode === null;

@@ -1,8 +1,8 @@
 /**
- * Tests that live servers stay registered through a quorum loss, or a kill of all members, that
- * outlasts their sessions (contract S18). Uses member processes, a subscriber and the recorded
- * departures. A full-length run has 60 SDK servers, the default session timeout, and ten outages of
- * 20 s each.
+ * Tests that live servers stay registered when the quorum is lost, or all members are killed, for
+ * longer than the session timeout (contract S18). Runs real member processes, and checks both a
+ * subscriber's instance list and the cluster's deregistration records. A full-length run has 60 SDK
+ * servers, the default session timeout, and ten outages of 20 s each.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -22,8 +22,8 @@ const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);
 const SESSION_MS = scaled(8_000, SESSION_TIMEOUT_MS_DEFAULT);
 /**
- * Length of an outage: twice the session timeout, so that the request for a replacement session has
- * also waited for a full timeout.
+ * Length of a cluster outage. At twice the session timeout, it outlasts both a client's session and
+ * the client's request for a new session.
  */
 const OUTAGE_MS = 2 * SESSION_MS;
 const TEST_MS = ROUNDS * 90_000;
@@ -95,8 +95,9 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
     const endedAtMs = performance.now();
     await until(() => servers.registered === SERVERS, 'all servers are registered again', 40_000);
     recoveryTimesMs.push(performance.now() - endedAtMs);
-    // Only the last 50 departures are retained, and each takeover counts as one, so read them now
-    // and again after the old sessions have ended.
+    // The cluster keeps only the last 50 deregistration records, and every instance that registers
+    // again under a new session adds one. Read the records now and again after the old sessions
+    // have ended, so that none is missed.
     const readDepartures = async (): Promise<void> => {
       for (const { id, revision, reason } of await client.admin.departures(servers.service))
         if (reason !== 'replaced') departures.set(`${id}@${revision}`, reason);

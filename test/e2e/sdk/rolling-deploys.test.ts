@@ -30,8 +30,8 @@ test.each([
 ])(
   'the %s example loses no request when %s servers close themselves on SIGTERM',
   async (example, kind) => {
-    // Accept exit code 1: on a busy machine, the example's callers that never retry may be notified
-    // too late.
+    // Accept exit code 1: on a busy machine, the example's callers without retries may learn of a
+    // shutdown too late and lose a request.
     const args = [...EXAMPLE_ARGS, '--program', PROGRAM, kind];
     const output = await runExample(example, args, [0, 1]);
     const [restarts] = /^\d+(?= restarts)/m.exec(output) ?? [];

@@ -70,7 +70,8 @@ async function rollOut(
   const startMs = performance.now();
   const pending: Promise<unknown>[] = [];
   while (command.child.exitCode === null && command.child.signalCode === null) {
-    // Ignore errors: a failed request is counted in the call stats, which is all that matters here.
+    // Ignore request errors. The SDK records them in the call statistics that the rollout
+    // evaluates, and the test needs nothing else.
     for (let i = 0; i < REQUESTS_PER_SECOND / 10; i++)
       pending.push(
         request()

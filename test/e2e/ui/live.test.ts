@@ -84,8 +84,8 @@ test(
     const [before] = (await clock.innerText()).split(',');
     await expect.poll(() => clock.innerText()).not.toContain(before);
     cluster.signal('r2', 'SIGSTOP');
-    // Wait for the member's last messages to arrive. From then on the time next to "Live" is
-    // frozen, and soon the label changes.
+    // Wait for the stopped member's last messages to arrive. After that, the timestamp next to the
+    // UI's "Live" label stops advancing, and the label soon changes to "Not live".
     await page.waitForTimeout(1_000);
     const frozenClockText = await clock.innerText();
     await page.waitForTimeout(2_000);
@@ -132,8 +132,8 @@ test(
       200,
       true,
     ]);
-    // The hint for the unreachable members suggests only steps that work without a leader, and the
-    // most severe alert keeps its color.
+    // Without a quorum, the most severe alert must keep its color, and its help text must suggest
+    // only steps that work without a leader.
     const alertRow = page.locator('.issue', { hasText: /r1\D+1\D+3/ });
     const filter = `getComputedStyle(document.querySelector('.issues')).filter`;
     expect(await page.evaluate(filter)).toBe('none');
@@ -169,8 +169,9 @@ test('a frozen tab is marked as not live and catches up on missed changes when i
 test('the UI merges the latency histograms of all callers instead of averaging them, and counts failures exactly', async () => {
   const { client, cluster, open } = uiFixture();
   await client.register('called', { port: 80 }, { id: 'a' });
-  // Each caller reports to a different member. Averaging would give a median of 1 s and a maximum
-  // of 1.3 s.
+  // Each caller reports its latencies to a different member. If the UI averaged the callers'
+  // percentiles instead of merging their histograms, it would show a wrong median (1 s) and maximum
+  // (1.3 s).
   const callsByMember = { r1: [900, 4], r2: [60, 1_000], r3: [40, 2_000] } as const;
   for (const [name, [count, ms]] of Object.entries(callsByMember)) {
     const { clientAddress } = cluster.member(name);
@@ -184,7 +185,7 @@ test('the UI merges the latency histograms of all callers instead of averaging t
   const readStat = async (name: string) =>
     page.locator('.numbers div', { hasText: name }).locator('dd').innerText();
   expect(await readStat('failed (1.1')).toBe('11');
-  // A histogram bucket spans a quarter of an octave (a factor of 2^0.25).
+  // The median is approximate: each histogram bucket's upper bound is 2^0.25 times its lower bound.
   const median = Number.parseFloat(await readStat('median'));
   expect(median).toBeGreaterThanOrEqual(4);
   expect(median).toBeLessThanOrEqual(4 * 2 ** 0.25);

@@ -29,7 +29,8 @@ test('a value can be created, edited with a diff and a reason, compared and rest
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 100}');
   await page.getByText('Valid JSON').waitFor();
   await save(page);
-  // Wait, because the value history does not retain a value that was replaced sooner than this.
+  // Wait before editing the value again: the node's history retains only values that were current
+  // for a minimum time.
   await page.waitForTimeout(HISTORY_MIN_AGE_MS);
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200');
@@ -60,7 +61,7 @@ test("the editor warns about a concurrent change and keeps the user's unsaved te
   await page.getByText('while you were editing').waitFor();
   expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
   expect(await page.getByRole('textbox', { name: /^New value of / }).inputValue()).toBe('mine');
-  // Closing the tab does not discard the unsaved text without confirmation either.
+  // Closing the tab with unsaved text must trigger the browser's confirmation dialog.
   const dialogEvent = page.waitForEvent('dialog');
   await page.close({ runBeforeUnload: true });
   const dialog = await dialogEvent;
@@ -196,8 +197,8 @@ test('a UI import shows differing values, overwrites them only on request, and c
 });
 
 /**
- * Regression test: the hint used to name the command that exports the existing values instead of
- * the import command.
+ * Regression test: when an import was too large for the UI, the error hint used to suggest the
+ * CLI's export command instead of `rollcall tree import`.
  */
 test('an import into a subtree too large for the UI to compare suggests the CLI import command', async () => {
   const { client, open } = uiFixture();

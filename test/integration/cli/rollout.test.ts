@@ -1,6 +1,7 @@
 /**
- * Tests that whichever process drives a rollout rolls back a failing version within seconds, and
- * that operator actions on a rollout apply to every process.
+ * Tests canary rollouts: the process that runs a rollout (its driver) rolls back a failing version
+ * within seconds, and a pause, resume or rollback by an operator takes effect in every such
+ * process.
  */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { parseSplit } from '../../../src/catalog/split.js';

@@ -178,7 +178,8 @@ describe('a lock waiter', () => {
     const aborted = clientB.lock(path).acquire({ signal: abort.signal });
     await waitForWaiterCount(clientA, path, 2);
     abort.abort(new Error('enough'));
-    // It rejects before the next iteration of the event loop, so without a round trip.
+    // The aborted acquire() must reject before the next event loop iteration, which shows that it
+    // does not wait for the server.
     const immediateResult = Promise.race([
       aborted,
       new Promise((resolve) => setImmediate(resolve)),
@@ -326,7 +327,8 @@ describe('a lock holder', () => {
     const nextLock = await next;
     expect(getLossTimeMs()).toBeLessThan(grantedMs);
     expect(held.signal.reason).toMatchObject({ code: 'SESSION_EXPIRED' });
-    // A third of the timeout may have passed since the last touch.
+    // The session timeout counts from the last heartbeat, which may have been up to a third of the
+    // timeout before the partition.
     expect(grantedMs - partitionedAtMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
     expect(grantedMs - partitionedAtMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
     expect(nextLock.fencingToken).toBeGreaterThan(held.fencingToken);

@@ -38,8 +38,9 @@ describe('A write that was sent to a hanging member', () => {
     async (_description, action) => {
       await client.ready();
       const call = whilePaused(() => action(200));
-      // A stall delays these timers as much as the client's. After a stall the client first reads
-      // pending responses, so wait in two steps to give it time for that.
+      // The call must fail within 400 ms. Wait in two steps because a process stall could make a
+      // single timer fire before the client, which first reads pending responses after a stall,
+      // reports its timeout.
       const deadlineExceeded = sleep(350).then(() => sleep(50));
       await expect(Promise.race([call, deadlineExceeded])).rejects.toMatchObject({
         outcome: 'unknown',
@@ -50,7 +51,8 @@ describe('A write that was sent to a hanging member', () => {
   test('a resent deregistration is never reported as not-applied when the first attempt already removed the instance', async () => {
     const registration = await client.register('web', SERVER_ADDRESS, { id: 'gone' });
     const call = client.deregister('web', 'gone');
-    // Let the request be sent. Its response then goes to a connection that is no longer read.
+    // Yield so that the request is sent. The restart below then breaks the connection before the
+    // client reads the response.
     await new Promise((resolve) => setImmediate(resolve));
     await cluster.restart('r1');
     const outcome = await call.then(

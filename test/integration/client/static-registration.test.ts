@@ -62,8 +62,9 @@ test('closing a static registration fails as retryable while the cluster hangs, 
   const { cluster, client, otherClient } = await setUp();
   const registration = await client.register('s', { port: 1 }, STATIC);
   const resume = pauseAll(cluster);
-  // The pause outlasts both the member inactivity timeout and the time that deregistration waits
-  // for a session-backed registration.
+  // Closing a static registration waits for confirmation, so the pause lasts longer than both the
+  // client's timeout for a silent member and the shorter wait used to close a registration that has
+  // a session.
   await expect(registration.close()).rejects.toMatchObject({ retryable: true });
   expect(registration.state).toBe('REGISTERED');
   expect(registration.signal.aborted).toBe(false);

@@ -1,4 +1,7 @@
-/** Subscriber counts, for which the SDK waits at most one second per member. */
+/**
+ * Tests counting the clients that watch a service. The SDK asks every member and waits at most one
+ * second for each.
+ */
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 

@@ -1,4 +1,7 @@
-/** gRPC channels and the HTTP dispatcher call the endpoints that the routing rule selects. */
+/**
+ * Tests that gRPC channels and the HTTP dispatcher send calls to exactly the instances that routing
+ * selects.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { pipeline } from 'node:stream';

@@ -16,8 +16,8 @@ test('a health check response that arrives while the event loop is blocked does 
     new Promise<string>((resolve) => {
       server.once('message', resolve);
       server.postMessage('well');
-      // Block after the I/O phase and before the timers phase, which is where a busy process
-      // usually stalls.
+      // Block the event loop for a second, just before it runs timers, so that the timeout is due
+      // before the response has been read. This is where a busy process usually stalls.
       setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000));
     });
   const controller = new AbortController();

@@ -104,8 +104,8 @@ describe('the client port', () => {
     await start();
     await enforce();
     const rejectedStatuses: unknown[] = [];
-    // Each connection stays below the budget for incomplete requests that an authorized client
-    // would get.
+    // Each of these connections sends less unfinished request data than an authorized client would
+    // be allowed, so only the smaller limit for unauthorized clients can reject it.
     for (let i = 0; i < 2; i++) {
       const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
       onTestFinished(() => session.destroy());

@@ -1,7 +1,7 @@
 /**
- * Tests that every member metric changes when the quantity that it measures changes. Three real
- * members run through a day's worth of activity in seconds and are scraped after each phase. The
- * test lists the metrics that never changed.
+ * Tests that every server metric changes when the quantity that it measures changes. Three real
+ * cluster members handle writes, watches, session expiries and failures, and are scraped after each
+ * phase. The test fails with a list of the metrics that never changed.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,7 +28,8 @@ const CONSTANT_METRICS = new Set([
   'rollcall_resource_limit',
   'rollcall_build_info',
   'rollcall_cluster_info',
-  // Always 1: its labels change, which test/e2e/cli/service-health.test.ts checks.
+  // `rollcall_service_health` always has the value 1. Only its labels change, which
+  // test/e2e/cli/service-health.test.ts checks.
   'rollcall_service_health',
   'rollcall_connections_limit',
   'rollcall_pending_requests_limit',
@@ -36,9 +37,9 @@ const CONSTANT_METRICS = new Set([
   'rollcall_disk_total_bytes',
 ]);
 /**
- * Metrics that are tested in `comparison.test.ts`, `disk-health.test.ts`, `metrics.test.ts` or the
- * tests of the protocol adapter that counts them. Free disk space is excluded because other
- * processes use this disk too.
+ * Metrics that this test skips because `comparison.test.ts`, `disk-health.test.ts`,
+ * `metrics.test.ts` or a protocol adapter's tests cover them. The free disk space metric is skipped
+ * because other processes change it too.
  */
 const TESTED_ELSEWHERE = new Set([
   'rollcall_listener_connections',
@@ -231,7 +232,10 @@ function setExpectedInstances(instances: number): CommandBody {
   return { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' };
 }
 
-/** Sends two call reports: one that is accepted, and one for an unknown service that is ignored. */
+/**
+ * Sends two reports of client-side call latencies: one for a registered service, which the member
+ * accepts, and one for an unknown service, which it ignores.
+ */
 function reportCalls(caller: InProcessClient): void {
   const times = new CallTimes();
   times.add(3, false);
@@ -242,8 +246,8 @@ function reportCalls(caller: InProcessClient): void {
 }
 
 /**
- * Starts a live watcher and a slow one, whose send buffer stays full for more writes than the event
- * history retains. Returns the slow one.
+ * Starts one watcher that keeps up and one slow watcher, and returns the slow one. Its send buffer
+ * stays full until the events that it missed have been dropped from the event history.
  */
 async function watch(member: RunningMember, writer: InProcessClient): Promise<InProcessClient> {
   const watcher = new InProcessClient(member);

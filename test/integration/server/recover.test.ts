@@ -64,7 +64,10 @@ function fingerprint(directory: string): string {
   return hash.digest('hex');
 }
 
-/** Stops r3 first, so that it lacks the end of the log. The tests stop r1 and r2 later. */
+/**
+ * Starts a three-member cluster and stops member r3, so that its log misses later writes. The tests
+ * stop r1 and r2 themselves.
+ */
 beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
   cleanups.push(async () => rmSync(dir, { recursive: true }));
@@ -160,8 +163,8 @@ test('recovery creates a one-member cluster from the most advanced log, and retu
 });
 
 /**
- * Creates a data directory as a member of another cluster left it: 30 nodes, with a checkpoint of
- * the first 20.
+ * Creates the data directory of a member of an unrelated cluster. Its log creates 30 nodes, and its
+ * checkpoint holds the first 20.
  */
 async function createStoredMember(name: string): Promise<string> {
   const directory = join(dir, name);

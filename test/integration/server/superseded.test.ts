@@ -1,7 +1,7 @@
 /**
- * Tests that members of a superseded cluster epoch stop permanently once a member of the newer
- * epoch contacts them. One of three members restarts as if the cluster had been recovered from it
- * alone.
+ * Tests that after disaster recovery, members of the old cluster stop permanently once the
+ * recovered member contacts them. One of three members restarts with a newer cluster epoch (history
+ * identifier), as if the cluster had been recovered from it alone.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -56,8 +56,8 @@ test('a member of a newer cluster epoch stops the members of the older one, even
     expect(await member.failed).toMatchObject({ code: 'REMOVED' });
   expect(recovered.service.status()).toMatchObject({ clusterEpoch, isQuarantined: false });
 
-  // A superseded member's data may be the only remaining copy of some writes, so it must be left
-  // intact.
+  // The stopped member of the old cluster may hold the only remaining copy of some writes, so its
+  // data must be left intact.
   await recovered.close();
   await first.close();
   await expect(start(config(0))).rejects.toMatchObject({ code: 'REMOVED' });

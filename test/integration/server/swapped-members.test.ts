@@ -40,8 +40,8 @@ test(
 );
 
 /**
- * `to` gives, for r1, r2 and r3, the index of the member whose address it takes. Undefined means
- * that the member stays down.
+ * In each case, `to[i]` is the index of the member whose old address member `i` restarts on.
+ * `undefined` means that member `i` stays down.
  */
 test.each([
   { what: 'two members swap addresses', to: [1, 0, 2] },

@@ -46,8 +46,8 @@ test('a follower forwards concurrent writes that together exceed one peer frame'
   await write(members[0]!, '/before');
   const follower = members.find(({ service }) => service.status().self.role !== 'leader')!;
   const paths = ['/a', '/b', '/c', '/d', '/e', '/f'];
-  // Each write comes from a different address, because large writes with the same quota key are
-  // forwarded one at a time.
+  // Each write uses a different client IP address, because a follower forwards large writes from
+  // the same client one at a time.
   const outcomes = await Promise.all(
     paths.map((path, i) => write(follower, path, 1024 * 1024, [`ip:10.0.0.${i + 1}`])),
   );

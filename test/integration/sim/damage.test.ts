@@ -39,8 +39,8 @@ async function restartDamagedFollower(
 }
 
 /**
- * Forces an election that needs the vote of `sim`: the other follower restarts and the leader
- * stops.
+ * Checks that the given member can vote, by forcing an election that needs its vote: the other
+ * follower restarts and the leader stops.
  */
 async function expectToVote(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   const leader = cluster.leader!;

@@ -11,7 +11,10 @@ import { SeededRandom } from '../../sim/world.js';
 
 const SEEDS = Number(process.env.SIM_DIVERGENCE_SEEDS ?? 8);
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
-/** Maximum time from the start of a diverged member until it is fenced. */
+/**
+ * Maximum time from the start of a member with diverged state until it fences itself (stops
+ * serving).
+ */
 const DETECTION_TIMEOUT_MS = 3_000;
 
 async function startCluster(seed: number): Promise<DamagedCluster> {

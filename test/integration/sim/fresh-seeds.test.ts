@@ -1,4 +1,7 @@
-/** Whole clusters in virtual time, from seeds that are derived from the commit. */
+/**
+ * Runs the cluster simulation with random seeds derived from the current Git commit, so that every
+ * commit tests new scenarios.
+ */
 import { range, testDeterminism, testSeeds } from '../../sim/range.js';
 import { freshSeed } from '../../tiers.mjs';
 

@@ -1,8 +1,10 @@
 /**
- * Tests that a live server stays registered through a loss of quorum of any length (contract S18).
- * Runs the production SDK and gRPC handlers in virtual time. The number of servers stays below the
- * mass-disconnect threshold that cancels all grace periods (contract G3), because that would hide a
- * grace period started by mistake.
+ * Tests that a live service instance stays registered through a quorum loss of any length (contract
+ * S18). Runs the production SDK and gRPC handlers in virtual time.
+ *
+ * The test uses few instances on purpose. When many clients disconnect at once, the leader cancels
+ * their disconnect grace periods (contract G3), which would hide a session that wrongly expires
+ * early.
  */
 import { expect, test } from 'vitest';
 import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/model/limits.js';
@@ -24,8 +26,8 @@ const FAULT_FREE_CONFIG = {
 };
 const SERVER_COUNT = MASS_DISCONNECT_SESSIONS_MIN - 8;
 /**
- * Simulates a busy machine, so that a client's requests after the outage reach a member that has
- * already confirmed its quorum.
+ * Maximum client-side network delay after the outage. It simulates a busy machine, so that a
+ * client's requests arrive only after the member has confirmed its quorum.
  */
 const CLIENT_DELAY_MS_MAX = 150;
 

@@ -1,8 +1,8 @@
 /**
- * Tests that programs using the production SDK and gRPC adapter work in virtual time: with low
- * latency while the cluster is healthy, and through the death of a leader. Runs two programs of
- * each kind against a cluster with no other faults, validates the run with the checkers, and runs
- * one seed twice to check determinism.
+ * Tests simulated applications that use the real SDK and gRPC adapter in virtual time: their calls
+ * are fast while the cluster is healthy, and they survive the death of a leader. Each run is
+ * validated by the simulator's consistency checkers, and one seed is run twice to check
+ * determinism.
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
@@ -64,7 +64,10 @@ class FaultFreeRun {
     for (const program of this.programs) program.start();
   }
 
-  /** Drains the programs, runs the final checks and returns all violations. */
+  /**
+   * Lets the simulated client programs finish their work, runs the final consistency checks and
+   * returns all violations.
+   */
   async finish(): Promise<readonly string[]> {
     for (const program of this.programs) program.drain();
     await this.advance(1_500);

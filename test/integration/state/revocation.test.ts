@@ -1,4 +1,7 @@
-/** The cost of previewing a rule change in one namespace. */
+/**
+ * Tests that previewing an RBAC rule change in one namespace does not scan the sessions of other
+ * namespaces.
+ */
 import { expect, it } from 'vitest';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ROOT } from '../../../src/model/path.js';

@@ -1,4 +1,7 @@
-/** A port looks free until its owner listens, so it must not be handed out again in the meantime. */
+/**
+ * Tests that `freePorts` never returns the same port twice, although an allocated port looks free
+ * until a test listens on it.
+ */
 import { expect, test, vi } from 'vitest';
 
 /** Loads a fresh instance of the module, as another worker or test run would have. */

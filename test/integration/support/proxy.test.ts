@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 
-/** Starts an echo server behind a `LinkProxy` and returns the proxy. */
+/** Starts an echo server behind a `FaultProxy` and returns the proxy. */
 async function startEcho(seed = 1) {
   const server = createServer((socket) => {
     socket.on('error', () => {});

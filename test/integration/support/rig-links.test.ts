@@ -5,7 +5,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RigLinks } from '../../support/rig-links.js';
 import { holdsPort } from '../../support/socket-owner.js';
 
-/** Starts an echo server named "b", which "a" reaches through the fault rig's links. */
+/**
+ * Starts an echo server named "b" behind `RigLinks`, the fault-injecting proxy between test
+ * processes. This process connects to it as "a".
+ */
 async function startEcho() {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});

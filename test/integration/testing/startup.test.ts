@@ -18,7 +18,8 @@ const CLOSING_MS_MAX = 500;
 const CLOSING_WITHOUT_QUORUM_MS_MAX = 1_500;
 
 beforeAll(async () => {
-  // The first start also loads and compiles what the next ones share.
+  // Start and close one cluster first, so that module loading and compilation do not count toward
+  // the measured startup times.
   await (await startTestCluster({ members: 1 })).close();
 });
 

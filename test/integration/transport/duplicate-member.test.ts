@@ -1,8 +1,7 @@
 /**
- * Tests that only one process can act as a given member. A second process with the same ID is
- * rejected while the first one responds, and takes over immediately if it does not, because a power
- * loss leaves streams that look open. The process that responds at the member's address always
- * wins, even if a pause of that process let another one connect in its place.
+ * Tests that only one process can act as a given member. A second process with the same member ID
+ * is rejected while the first one responds to pings, and takes over if it does not, as after a
+ * power loss. The process at the member's configured address always takes precedence.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';

@@ -63,8 +63,8 @@ describe('a peer whose certificate is valid only for its own name', () => {
   );
 
   it('a dialing member rejects a listener that presents another member’s ID with its own certificate', async () => {
-    // Completes the handshake with a peer that dialed a different member, which a real member would
-    // never do.
+    // Acts as an impostor: completes the peer handshake under another member's ID, whichever member
+    // the peer meant to dial.
     const respondAsImpostor = async (connection: Socket): Promise<void> => {
       const handshake = new PeerHandshake(connection, WAIT_TIMEOUT_MS);
       await handshake.receive();

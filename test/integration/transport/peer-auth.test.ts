@@ -52,7 +52,10 @@ const sendBootstrapRequest = (address: string, authenticator?: PeerAuthenticator
     authenticator,
   });
 
-/** Returns the error of a request that must be rejected, without the address. */
+/**
+ * Sends a bootstrap request that the peer is expected to reject, and returns the error message with
+ * the address and dates redacted.
+ */
 const getRejection = (address: string, authenticator?: PeerAuthenticator) =>
   sendBootstrapRequest(address, authenticator).then(
     () => expect.unreachable(),

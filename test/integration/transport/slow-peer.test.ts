@@ -65,10 +65,10 @@ it('a heartbeat overtakes megabytes of messages that are queued for a slow peer'
   transport.send(B, [heartbeat(A, B)]);
   const link = peer.link();
   link.resume();
-  // The peer is slow but alive. It never acknowledges what it has read, so at most one flow-control
-  // window arrives.
+  // The test peer reads again but never acknowledges the data, so the sender transmits at most one
+  // flow-control window.
   await until(() => expect(link.receivedKinds).toContain('messages'));
-  // The heartbeat is the only unchunked frame among the chunks.
+  // The large messages arrive as fragments, so the first `messages` frame must be the heartbeat.
   expect(link.receivedKinds.indexOf('messages')).toBeLessThanOrEqual(
     PEER_WINDOW_BYTES / PEER_CHUNK_BYTES + 1,
   );

@@ -226,8 +226,9 @@ test('the polling interval is measured per client, even when several clients pol
     nowMs += 5_000;
   }
   expect(pollIntervals).toEqual([10_000, 10_000]);
-  // The member's own reads must not count. Otherwise, each heartbeat through the Consul API would
-  // make all servers drain for the interval between those heartbeats.
+  // The member's own catalog reads must not count as client polls. Otherwise, the reads made for
+  // each Consul API heartbeat would lengthen the shutdown delay of every instance to that heartbeat
+  // interval.
   for (let i = 0; i < 3; i++) {
     await localCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     nowMs += 5_000;
@@ -249,8 +250,9 @@ test('readAll omits an instance whose ACL hides it from the reader', async () =>
 });
 
 /**
- * A load balancer spreads one client's queries over all members. If each member had its own index,
- * that client's blocking queries would never block.
+ * The blocking query index must be the same on every member. A load balancer spreads one client's
+ * queries over all members, and with differing indexes they would return immediately instead of
+ * blocking.
  */
 test('the catalog-wide index is the same in a newly created cache as in a long-running one', async () => {
   const deps = {

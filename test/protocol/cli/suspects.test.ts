@@ -1,6 +1,6 @@
 /**
- * Tests the CLI commands that show, use and remove suspects, against one member whose clock the
- * test advances.
+ * Tests the CLI commands that show, use and remove suspects (timed-out instances that may still be
+ * alive), against one member whose clock the test advances.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';

@@ -7,8 +7,8 @@ import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 /**
- * A TTL that outlasts the tests. Members keep serving instances that time out together as suspects,
- * so only the instance under test may time out.
+ * A TTL that outlasts the tests, so that only the instance under test times out. If several timed
+ * out together, self-preservation would keep them listed.
  */
 const LONG_TTL = '600s';
 

@@ -45,7 +45,7 @@ test.each([
     { state: 'DOWN', suspect: undefined },
   ],
 ])('a Consul HTTP check that %s', async (_, Name, expected) => {
-  // Below the `minimumHealthy` threshold, even a single suspect is listed.
+  // Set `minimumHealthy` so that a single timed-out instance stays listed as a suspect.
   await consul.client.admin.setService(Name, { minimumHealthy: 50 });
   let isResponding = true;
   const { server, port } = await serve((_, response) => isResponding && response.end());
@@ -60,7 +60,8 @@ test.each([
     return { state: instance?.state, suspect: instance?.suspect };
   };
   await expect.poll(read, { interval: 50 }).toEqual(expected);
-  // Read again to verify that the result is stable: a suspect would have been listed by now.
+  // Read again to verify that the state is stable and that a DOWN instance does not turn into a
+  // listed suspect later.
   expect(await read()).toEqual(expected);
 });
 

@@ -1,6 +1,6 @@
 /**
- * Tests how the Consul, Eureka, DNS, REST and Prometheus adapters apply routing (weights, traffic
- * splits, suspects) and reject reserved tags.
+ * Tests how the Consul, Eureka, DNS, REST and Prometheus adapters apply weights and traffic splits,
+ * report timed-out instances that are still listed, and reject reserved tags.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';

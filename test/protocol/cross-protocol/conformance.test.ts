@@ -1,7 +1,7 @@
 /**
- * Conformance matrix: in every situation, every protocol must send traffic to the same instances in
- * the same proportions. Each situation uses its own service. CONTRIBUTING.md describes how to add a
- * column.
+ * Conformance matrix: in every routing scenario, every protocol must send traffic to the same
+ * instances in the same proportions. Each scenario uses its own service. CONTRIBUTING.md describes
+ * how to add a protocol to the matrix.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -71,8 +71,8 @@ async function cleanUp(): Promise<void> {
 }
 
 /**
- * Starts members that share one fake clock. `at` in the result has the listener addresses of the
- * first member.
+ * Starts a cluster whose members share one fake clock. The `at` property of the result holds the
+ * listener addresses of the first member.
  */
 async function startCluster(name: string, size = 1) {
   const time = new FastForwardClock();
@@ -150,7 +150,10 @@ async function applySituations(
   await Promise.all(situations.map(apply));
 }
 
-/** Streaming views that were opened before the changes of their situation were applied. */
+/**
+ * Streaming subscriptions that were opened before their scenario's changes were applied, keyed by
+ * reader and scenario name.
+ */
 const earlyViews = new Map<string, View>();
 
 async function openStreams(listeners: Listeners, situations: readonly Situation[]): Promise<void> {
@@ -210,7 +213,8 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
   };
 
 /**
- * Returns the situation's expected shares and suspects, reduced to what the protocol can express.
+ * Returns the scenario's expected traffic shares and suspect (timed-out but listed) instances,
+ * reduced to what the reader's protocol can express.
  */
 function expectedRouting(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
   const { shares, suspects = [], unweighted = Object.keys(shares) } = situation;
@@ -229,8 +233,8 @@ async function expectRouting(view: View, situation: Situation, reader: Reader): 
   const expected = expectedRouting(situation, reader);
   const summarize = (endpoints: readonly Endpoint[]) => {
     const total = endpoints.reduce((sum, { weight = 1 }) => sum + weight, 0);
-    // For sampled picks, the tolerance is two standard deviations. A sample outside it is drawn
-    // again.
+    // For protocols whose shares are estimated from random picks, allow two standard deviations.
+    // The caller retries with a new sample on a mismatch.
     const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING_TOLERANCE;
     const shares: Record<string, number> = {};
     for (const { address, weight = 1 } of endpoints)
@@ -286,8 +290,8 @@ describe.each(Object.entries(CLUSTER_SETUPS))('%s cluster', (kind, setUpCluster)
           expectRouting(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }
 
-    // The command picks one instance per run, so this checks only that the instance is eligible for
-    // traffic, not the shares.
+    // `rollcall url` prints one instance per run, so check only that the instance is eligible for
+    // traffic, not the traffic shares.
     test('rollcall url prints a healthy instance that is eligible for traffic, or fails with NO_INSTANCE', async () => {
       const { shares, suspects = [] } = situation;
       const healthyIds = Object.keys(shares).filter((id) => !suspects.includes(id));

@@ -2,9 +2,9 @@
  * Permission matrix: tries every operation with every grant, through gRPC and ZooKeeper, on a
  * member that enforces access control.
  *
- * Verifies the roles and grants in docs/operations/access-control.md cell by cell
- * (`rights/table.ts`). Uses one member, and one token and one ZooKeeper user per grant. Each of
- * them attempts each operation once.
+ * Verifies the roles and grants in docs/operations/access-control.md against
+ * `EXPECTED_PERMISSIONS`. Uses one token and one ZooKeeper user per grant, and each of them
+ * attempts each operation once.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -86,8 +86,8 @@ const rows = EXPECTED_PERMISSIONS.trim()
   );
 
 /**
- * Attempts the operation with the grant and returns the result in the notation of the expected
- * table.
+ * Attempts the operation with the grant. Returns the cell for the permission table: '' if denied,
+ * 'x' if allowed, or the scope that was visible, such as 'all' or 'web'.
  */
 async function attemptOperation(operation: string, grant: Grant): Promise<string> {
   const attempt = SDK_OPERATIONS[operation];

@@ -89,8 +89,8 @@ function registerViaConsul({ listeners, token }: Context, Check?: object) {
 }
 
 /**
- * Registers through Consul with an HTTP or TCP check. The check starts as critical, so an instance
- * that is UP has been rewritten by the member.
+ * Returns a function that registers through Consul with an HTTP or TCP check. The check starts as
+ * critical, so once the instance is UP, the member has run the check and updated the instance.
  */
 function withConsulCheck(kind: 'HTTP' | 'TCP'): Register {
   return async (context) => {
@@ -182,8 +182,8 @@ async function mirror({ listeners, token }: Context): Promise<void> {
 }
 
 async function registerViaZooKeeper({ listeners, time }: Context): Promise<void> {
-  // Let the first tick after the rule change pass: it closes connections that have not
-  // authenticated yet.
+  // Wait for the member's first periodic check after the rule change, because it closes ZooKeeper
+  // connections that have not authenticated yet.
   await time.advance(1_000);
   const zkClient = await ZooKeeperWireClient.begin(listeners.zookeeper);
   onTestFinished(() => zkClient.close());

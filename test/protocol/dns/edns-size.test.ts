@@ -51,7 +51,8 @@ test('a DNS reply of exactly the EDNS size is complete, and is truncated if the 
 
 test.each([
   { service: 'a', bytes: 512, answers: 29 },
-  // The longer name makes the 29th record end one byte past the limit.
+  // The service name "ab" is one byte longer than "a", so the 29th record would end one byte past
+  // the 512-byte limit.
   { service: 'ab', bytes: 513 - A_RECORD_BYTES, answers: 28 },
 ])('a reply truncated to 512 bytes keeps the $answers records that fit', async (expected) => {
   const { service, bytes, answers } = expected;

@@ -122,7 +122,7 @@ describe('Eureka heartbeats', () => {
   });
 });
 
-/** The fewest fields that a client sends in a registration. */
+/** A Eureka registration with only the required fields. */
 const MINIMAL_INSTANCE = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
 
 describe('unusual Eureka registrations', () => {

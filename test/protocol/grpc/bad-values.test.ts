@@ -1,7 +1,7 @@
 /**
- * Tests well-formed messages with invalid values, whether sent by mistake or maliciously. The
+ * Tests well-formed gRPC messages with invalid values, whether sent by mistake or maliciously. The
  * client must get an error that describes what was wrong, nothing unintended may be stored, and the
- * member must keep serving. Test codes refer to the rows of the fault table.
+ * member must keep serving. Codes such as F7 in the titles identify fault scenarios.
  */
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';

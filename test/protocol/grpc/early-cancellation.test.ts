@@ -83,7 +83,8 @@ test.each(CALLS)(
 test.each(CALLS)(
   '%s leaves no watch or session behind if the stream is reset right after the request',
   async (path, body) => {
-    // Stay below the threshold for a mass disconnect, which would keep the sessions alive for longer.
+    // Use only ten calls to stay below the mass disconnect threshold. Above it, the leader would
+    // keep the sessions alive for their full timeout.
     for (let i = 0; i < 10; i++) {
       const call = startCall(path);
       call.end(body);

@@ -1,7 +1,7 @@
 /**
- * Tests the send budget. A client that opens many streams on one connection and reads none of them
- * uses one connection's buffer limit, not one limit per stream. Once it reads again, every stream
- * resumes.
+ * Tests the send budget, the limit on bytes buffered for clients that do not read. A client that
+ * opens many streams on one connection and reads none of them uses one connection's buffer limit,
+ * not one limit per stream. Once it reads again, every stream resumes.
  */
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';

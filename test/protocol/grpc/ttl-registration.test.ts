@@ -83,8 +83,8 @@ test.each([
   { ...WEB, service: 'a/b' },
   { ...WEB, label: 'x'.repeat(300) },
 ])('an invalid TTL registration is rejected before anything is written: %j', async (request) => {
-  // Use a single member, which writes nothing on its own. The leader of a larger cluster
-  // periodically appends digest markers, which would change the revision.
+  // Use a single member, so that only this request could change the revision. The leader of a
+  // larger cluster periodically appends log entries to compare state digests.
   const singleMember = await startTestCluster({ members: 1 });
   onTestFinished(() => singleMember.close());
   const caller = new Client(singleMember.endpoints[0]!, credentials.createInsecure());

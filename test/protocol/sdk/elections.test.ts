@@ -68,7 +68,8 @@ test('a slow election observer skips intermediate values and gets the latest', a
   const [firstClient, observer] = [createClient(), createClient()];
   const path = uniquePath();
   await using leadership = await firstClient.election(path).campaign('0');
-  // A watch starts from its member's current state. This read makes that member catch up first.
+  // A watch starts from the state of the member that serves it, which may lag. Read first so that
+  // the observer's member catches up.
   await observer.election(path).leader();
   const reader = observer.election(path).observe()[Symbol.asyncIterator]();
   expect(leaderValue((await reader.next()).value)).toBe('0');

@@ -1,7 +1,8 @@
 /**
- * Tests ID generation after a restore. A restored backup lacks the latest reservations, while the
- * generators that hold them keep running. Generators that start afterwards get the same generator
- * numbers and must not repeat those IDs.
+ * Tests ID generation after a backup is restored. Each generator reserves a generator number
+ * (embedded in its IDs) for a time range. The backup lacks the latest reservations, so new
+ * generators get the same numbers as generators that are still running, and must not repeat their
+ * IDs.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -95,7 +96,8 @@ test.each([
 
   await restoreBackup({ file, out: restoredDir, replaces, actor: 'test', clock: time });
   const { client } = await start(restoredDir, time);
-  // The first generator detects the restore; the second relies on what the first has recorded.
+  // The first new generator detects the restore and records it in the cluster. The second generator
+  // only reads that record.
   const newGenerators = [await startGenerator(client), await startGenerator(client)];
   const ids = newGenerators.flatMap((generator) => Array.from({ length: 10 }, generator.next));
   expect(ids.filter((id) => issued.has(id))).toEqual([]);

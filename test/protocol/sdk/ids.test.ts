@@ -108,8 +108,9 @@ test('the ID generator skips a node that was written by hand, and rejects an inv
 });
 
 /**
- * Regression test: a generator that started at a later time, as after a restore, had its
- * reservation shortened at the first renewal, so IDs generated until then could repeat.
+ * Regression test: after a restore, an ID generator starts with timestamps ahead of the clock. Its
+ * first renewal used to shorten the reserved time range, so IDs that it had already issued could
+ * repeat.
  */
 test("renewing an ID generator's reservation never shortens it", async () => {
   const lateProcess = createFakeProcess();
@@ -130,7 +131,8 @@ test("renewing an ID generator's reservation never shortens it", async () => {
 });
 
 /**
- * Regression test: all generators kept competing for the same number, and a fifth of 100 gave up.
+ * Regression test: ID generators that started concurrently kept competing for the same generator
+ * number, and about 20 out of 100 failed to start.
  */
 test('100 ID generators that start at once each get their own generator number', async () => {
   const generators = await Promise.all(Array.from({ length: 100 }, () => ids(client, 'fleet')));

@@ -1,6 +1,6 @@
 /**
- * Tests the warning about leaked discovery views. Opening a view for each request without closing
- * it is otherwise invisible, so the SDK warns once.
+ * Tests the SDK's one-time warning about leaked results of `client.discover()`. Calling it for each
+ * request without closing the result would otherwise go unnoticed.
  */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';

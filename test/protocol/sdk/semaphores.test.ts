@@ -34,7 +34,8 @@ test('a semaphore grants permits in queue order whenever any holder releases, wi
   const fourth = d!.acquire().then(recordGrant('d'));
   await waitForWaiterCount(clients[0]!, '/semaphores/render', 4);
   await expect(a!.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
-  // Release a holder that is not the immediate predecessor of the waiters.
+  // Release the oldest permit. The waiters must notice, although that permit is not directly ahead
+  // of them in the queue.
   await first.release();
   const permit = await third;
   expect(order).toEqual(['c']);

@@ -1,6 +1,6 @@
 /**
- * Tests that a member restricts a data directory that other users can read when it next starts, and
- * logs this once.
+ * Tests that a member that starts with a data directory readable by other users restricts its
+ * permissions and logs the change once.
  */
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -115,7 +115,7 @@ it('when enforcement starts, a client without a role loses its session and a cli
   expect((await ann.do(...create('/services/worker', '', 1))).code).toBe(code.OK);
   await admin.access.setMode('enforce');
   await anonymous.ended();
-  // Reattach before authenticating, as a ZooKeeper client library does.
+  // Reconnect to the existing session before authenticating, as a ZooKeeper client library does.
   const { session, password } = ann.connectResponse;
   const reconnected = await ZooKeeperWireClient.begin(address, { session, password });
   expect(reconnected.connectResponse.session).toBe(session);

@@ -1,6 +1,7 @@
 /**
- * Tests how suspect instances and routing appear to ZooKeeper clients. Uses one member and virtual
- * time.
+ * Tests how ZooKeeper clients see suspect instances (timed-out instances that are kept because they
+ * may still be alive), and how weights and traffic splits affect the `enabled` flag. Uses one
+ * member and virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';

@@ -137,7 +137,8 @@ it('persistent watches fire repeatedly, and recursive watches report descendants
 
   expect(await sendAndReceive(watcher, [addWatch('/long', true)], 1)).toEqual([OK]);
   await sendAndReceive(writerConnection, [create('/long'), ...writes], 5);
-  // Both watches are now set. An event that matches both is delivered only once.
+  // /long now has both a persistent and a recursive watch. An event that matches both is delivered
+  // only once.
   const firstEvents = [
     'created /long',
     'dataChanged /long',
@@ -194,7 +195,8 @@ it('checkWatches and removeWatches match only watches of the requested type', as
   ];
   expect(await sendAndReceive(connection, removeRequests, 3)).toEqual([OK, NO_WATCHER, OK]);
 
-  // These watch types were added in ZooKeeper 3.9.
+  // checkWatches and removeWatches support the persistent and recursive watch types since ZooKeeper
+  // 3.9.
   const [persistent, recursive] = [4, 5];
   await sendAndReceive(connection, [addWatch('/kinds', false)], 1);
   const removePersistentRequests = [recursive, persistent, persistent].map((kind) =>

@@ -1,7 +1,7 @@
 /**
- * Tests a corrupted byte in the log of a stopped member. The other members keep serving. The member
- * becomes ready only after it has been resynchronized, then has every acknowledged write and counts
- * as a voter again.
+ * Tests recovery from a corrupted byte in a stopped member's write-ahead log. The other members
+ * keep serving. The damaged member becomes ready only after it has resynchronized from the leader;
+ * it then has every acknowledged write and votes again.
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -28,7 +28,10 @@ beforeAll(async () => {
 
 afterAll(() => closeCluster?.());
 
-/** How long to wait for a crash point. Each of the points below is reached eventually. */
+/**
+ * Maximum time to wait for a member to reach the system call at which the test kills it. Every case
+ * in this file reaches its call eventually.
+ */
 const CRASH_TIMEOUT_MS = 60_000;
 
 type CrashCase = readonly [

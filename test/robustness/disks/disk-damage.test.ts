@@ -1,7 +1,7 @@
 /**
- * Tests that a starting member tells kinds of file damage apart: it truncates a torn tail,
- * refetches damaged data in quarantine, and stays down if its vote may be lost. No acknowledged
- * write is ever lost.
+ * Tests how a starting member handles each kind of file damage. It truncates a partly written last
+ * log record, fetches damaged data again from the other members before it serves, and refuses to
+ * start if its record of its Raft vote may be lost. No acknowledged write is ever lost.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -43,8 +43,8 @@ beforeAll(async () => {
 afterAll(() => closeCluster?.());
 
 /**
- * Kills the victim under load, applies `damage` to its data directory and restarts it. Returns a
- * function that restores the undamaged files.
+ * Kills the follower under test (`victim`) during a write load, applies `damage` to its data
+ * directory and restarts it. Returns a function that restores the undamaged files.
  */
 async function killAndDamage(
   parent: string,
@@ -64,8 +64,9 @@ async function killAndDamage(
 type TornWriteCase = readonly [where: string, sector: number, form: 'short' | 'zeroed'];
 
 /**
- * `sector` is the first missing sector of the last multi-sector record. A negative value counts
- * from the record's end.
+ * Each case simulates a torn write by cutting off or zeroing the log, starting at one disk sector
+ * of the last record that spans several sectors. `sector` is the index of that sector within the
+ * record; a negative index counts from the record's end.
  */
 test.each<TornWriteCase>([
   ['behind its first sector', 1, 'zeroed'],

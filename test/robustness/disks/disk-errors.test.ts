@@ -51,7 +51,8 @@ type FailureCase = readonly [
 ];
 
 /**
- * Disk errors to inject. With `when=1` the call fails once and the disk works normally afterwards.
+ * Disk errors to inject with strace. With the strace option `when=1`, the system call fails only
+ * once and the disk works normally afterwards.
  */
 const FAILURES: readonly FailureCase[] = [
   ['C5', 'a write of the leader fails', 'leader', WRITE_SYSCALLS, 'error=EIO:when=1', 'EIO'],
@@ -137,7 +138,10 @@ test('C8: no acknowledged write is lost when all members lose power at once', as
   await expectNoWritesLost(fixture);
 });
 
-/** This must be the last test on the shared cluster, because the member never rejoins it. */
+/**
+ * This must be the last test that uses the shared cluster, because the member whose data directory
+ * it deletes never rejoins.
+ */
 test('C17: a member whose data directory is deleted stops, and cannot restart under its old identity', async () => {
   const fixture = await startRigOn(sharedCluster, { parent: '/removed' });
   const { name, dataDir } = await findMemberByRole(fixture.cluster, 'follower');

@@ -31,7 +31,7 @@ test('C3: a member warns about low disk space, stops when the disk is full, and 
   expect(code).toBe(1);
   expect(log).toContain('ENOSPC');
   await waitForWrites(load, 100);
-  await load.stop(); // Otherwise a slow run would outgrow the disk.
+  await load.stop(); // Stop writing, or on a slow machine the data would grow too large for the small test disk.
 
   cluster.start('r2');
   expect((await waitForExit(cluster, 'r2')).code).toBe(1);
@@ -54,7 +54,7 @@ test('C4: a member stops when its disk fills up during a state transfer, and ref
   const { cluster, load } = fixture;
   await killUntilLogTrimmed(cluster, 'r2');
   await until(() => load.count > 500, 'the state is larger than the free space');
-  await load.stop(); // Otherwise a slow run would outgrow the disk.
+  await load.stop(); // Stop writing, or on a slow machine the data would grow too large for the small test disk.
   disk.fill(2 * 1024 * 1024);
   cluster.start('r2');
   const { code, log } = await waitForExit(cluster, 'r2');

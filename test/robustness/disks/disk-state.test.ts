@@ -1,7 +1,7 @@
 /**
- * Tests that stored state that is corrupted, on disk or in transit to another member, is never
- * served. Checksums or the digest detect it, and it is set aside and fetched again. Files left over
- * from a crash are harmless.
+ * Tests that a member never serves a checkpoint that was corrupted on disk or in transit from
+ * another member. Checksums or the state digest (a hash of the whole state) detect the damage, and
+ * the member fetches a fresh copy. Also tests that files left over from a crash are harmless.
  */
 import { copyFileSync, existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -58,7 +58,8 @@ async function restartAndVerify(): Promise<string> {
 
 const corruptBody = (file: string) => flipBit(file, 0.3);
 /**
- * A LevelDB table ends with its index, a checksum, and a 48-byte footer that points to the index.
+ * Flips a bit in the index of a LevelDB table file. The file ends with the index, a checksum and a
+ * 48-byte footer, so byte 62 from the end lies in the index.
  */
 const corruptIndex = (file: string) => flipBitBeforeEnd(file, 62);
 const corruptFooter = (file: string) => flipBitBeforeEnd(file, 44);
@@ -71,8 +72,9 @@ type BitFlipCase = readonly [
 ];
 
 /**
- * Each case corrupts the newest state file of one kind. Damage to LevelDB's own log needs no
- * quarantine: LevelDB drops its tail, and the Raft log still has those entries.
+ * Each case corrupts the newest LevelDB file of one kind in a member's checkpoint. The member must
+ * then resynchronize in quarantine, except after damage to LevelDB's own log: LevelDB drops the
+ * damaged tail, and the Raft log still has those entries.
  */
 test.each<BitFlipCase>([
   ['log', /^\d+\.log$/, corruptBody, false],
@@ -150,7 +152,8 @@ test('C19: when a majority has the same log record corrupted, the cluster halts 
       () => records(name, 'quarantine.halted').some(isTwoOfThree),
       `${name} logs that it has halted`,
     );
-  // The logged reason names the segment and the offset.
+  // The quarantine reason in each damaged member's log must name the corrupted log segment and the
+  // byte offset.
   for (const name of ['r1', 'r2'])
     expect(records(name, 'quarantine.started')[0]?.reason).toMatch(/\b1\b.*\b\d+/);
   const attempt = client.create('/after', '', { timeoutMs: 1_000 });

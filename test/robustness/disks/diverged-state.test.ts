@@ -1,8 +1,8 @@
 /**
  * Tests state divergence that checksums cannot detect: one row of a member's stored state is
- * changed together with its digest. Soon after the member starts, the other members' digests expose
- * it. It is fenced and resynchronized in the same process at the same addresses, while the cluster
- * keeps serving.
+ * changed, and the stored digest (hash of the state) is updated to match. Soon after the member
+ * starts, comparing digests with the other members reveals the difference. The member stops serving
+ * and resynchronizes without a process restart, while the cluster keeps serving.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

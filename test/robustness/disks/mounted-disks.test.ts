@@ -31,7 +31,10 @@ async function runWithReadOnlyParent(disk: SmallDisk, ...args: readonly string[]
   return stdout;
 }
 
-/** Returns the directory on `disk` that `output` names and that holds the previous data. */
+/**
+ * Finds the subdirectory of `disk` into which the recover or restore command moved the member's old
+ * data. Its path must appear in the command's `output`.
+ */
 function findOldDataDir(output: string, disk: SmallDisk): string | undefined {
   return readdirSync(disk.path)
     .map((name) => join(disk.path, name))
@@ -40,7 +43,8 @@ function findOldDataDir(output: string, disk: SmallDisk): string | undefined {
 
 test('recover and backup restore work in place when the data directory is a mount point', async (context) => {
   skipIfMissing(context, tmpfsMissing);
-  // Prefer ext4, because its root contains `lost+found`, which only root may read.
+  // Prefer ext4, because the commands must cope with its `lost+found` directory, which only the
+  // root user may read.
   const disk = SmallDisk.mount(ext4Missing === undefined ? 'ext4' : 'tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r1' ? disk.path : undefined);
   const cluster = await TestCluster.start({ dataDir });

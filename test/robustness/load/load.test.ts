@@ -25,8 +25,8 @@ function connectClient(endpoints: readonly string[]): Client {
 }
 
 /**
- * Starts a cluster whose members connect to each other directly. All clients run in this process,
- * so peer traffic must not go through proxies in it.
+ * Starts a cluster whose members connect to each other directly, without fault-injecting proxies.
+ * Such proxies would run in this test process, where the load clients would slow them down.
  */
 const startLoaded = (options: Parameters<typeof startRig>[0] = {}): Promise<Rig> =>
   startRig({ ...options, arePeersDirect: true });
@@ -56,7 +56,8 @@ test('E2 100,000 watches on one member all receive each change in order', async 
   let [deliveredCount, outOfOrderCount, liveCount] = [0, 0, 0];
   for (let i = 0; i < clients; i++) {
     const watcher = connectClient(firstEndpoints);
-    // After this read, the watches below cannot receive the node's creation event.
+    // This read makes sure that the member has applied the creation of `/seen`, so the watches
+    // opened next report only later changes.
     expect(await watcher.get('/seen')).toBeDefined();
     for (let j = 0; j < watchesPerClient; j++) {
       let last = 0;

@@ -23,8 +23,9 @@ const ROUNDS = scaled(5, 40);
 /** Approximate number of bytes that the write load sends between two members in one round. */
 const BYTES_PER_ROUND = 30_000;
 /**
- * One byte is corrupted per this many, which is a few per second under the write load. Corruption
- * closes a link, and this rate leaves time to reconnect.
+ * The proxy corrupts one byte in every `FLIP_BYTES` bytes of peer traffic, a few per second under
+ * the write load. Each corruption closes the link, and this rate leaves the members time to
+ * reconnect.
  */
 const FLIP_BYTES = 200_000;
 

@@ -1,7 +1,7 @@
 /**
- * Tests clients under faults: they can reach only a member without a quorum, are suspended past
- * their session timeout, or lose responses. They get accurate errors in time, and each request
- * takes effect exactly once.
+ * Tests clients under three faults: they can reach only a member without a quorum, their process is
+ * paused past the session timeout, or their responses are lost. Clients must get accurate errors in
+ * time, and each request must take effect exactly once.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,8 +31,8 @@ test('B11 a client that reaches only a member without a quorum gets an error, an
   const [minority] = await fixture.followers();
   const client = await connectViaProxy(fixture, 'client');
   await client.create('/before', 'seen');
-  // A majority acknowledged the write, but that majority need not include the member that is
-  // partitioned below.
+  // Read from the follower that is about to be partitioned, to make sure it has the write. The
+  // majority that acknowledged the write need not include it.
   await fixture.connectDirectly(minority).get('/before');
   const others = fixture.names.filter((name) => name !== minority);
   const clientLinks = others.map((name) => ['client', name] as const);

@@ -1,7 +1,7 @@
 /**
- * Tests that a follower partitioned from the leader but not from its clients does no harm. Its
- * streams turn STALE within 2 s, it confirms no session touch, clients fail over to members that
- * have a leader, and discovery views keep their instance list.
+ * Tests that a follower partitioned from the leader, but not from its clients, does no harm. The
+ * follower marks its watch streams STALE within 2 s and acknowledges no session heartbeats. Clients
+ * fail over to members that have a leader, and keep their cached instance lists.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -20,8 +20,8 @@ import { holdsPort } from '../../support/socket-owner.js';
 
 const SERVERS = 5;
 /**
- * Time within which streams must turn STALE: the bound of design 3.8, plus half a second for the
- * tick that detects it and for a busy machine.
+ * Maximum time for a partitioned follower to mark its watch streams STALE: the 1.5 s limit (design
+ * 3.8), plus half a second for timer granularity and a busy machine.
  */
 const STALE_MS_MAX = 2_000;
 /** Duration of the partition, which is shorter than the session timeouts. */
@@ -107,8 +107,9 @@ test('a follower partitioned from the leader turns its streams STALE, and its cl
   cutOff(partitioned);
   const partitionedAtMs = performance.now();
   const staleMs = await measureTimeToStale(pinnedDiscovery);
-  // This read succeeds only on a member with a leader. On a busy machine the client may have failed
-  // over before its stream turned STALE.
+  // Detect the failover with a linearizable read, which succeeds only on a member that has a
+  // leader. Waiting for STALE would be unreliable, because on a busy machine the client may fail
+  // over first.
   await failoverClient.get('/', { timeoutMs: 20_000 });
   await until(() => failoverDiscovery.state === 'LIVE', 'the other client moves and is LIVE');
   const failoverMs = performance.now() - partitionedAtMs;

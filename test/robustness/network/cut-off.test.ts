@@ -23,8 +23,8 @@ const CLIENTS = 20;
 const SESSIONS = scaled(200, 1_000);
 const OUTAGE_MS = 3_000;
 /**
- * How long to observe after healing: longer than any grace period that the fault started and, in a
- * full-length run, longer than the 10 s session timeout.
+ * How long the test watches for session expiries after the network recovers. This exceeds the grace
+ * period of a disconnected session and, in a full-length run, also the 10 s session timeout.
  */
 const OBSERVE_MS = scaled(3_000, 12_000);
 

@@ -108,7 +108,10 @@ test("B8 clients fail over and keep their sessions when the leader's connections
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-/** Limits so small that a member that is briefly away must fetch a full snapshot. */
+/**
+ * Checkpoint and log retention limits so small that a member that is down briefly must fetch a full
+ * snapshot to catch up.
+ */
 const LIMITS = {
   CHECKPOINT_ENTRIES: 200,
   CHECKPOINT_INTERVAL_MS: 1_000,

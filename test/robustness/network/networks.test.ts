@@ -51,7 +51,8 @@ test('B2 a leader that can only send, or only receive, gives up leadership', asy
       await sleep(PARTITION_MS);
       heal();
       await fixture.untilReady();
-      // Pre-vote prevents real elections without a quorum, however long the partition lasts.
+      // The term must barely grow: with Raft's pre-vote, a member that cannot reach a quorum does
+      // not increment its term, however long the partition lasts.
       expect((await fixture.term()) - before).toBeLessThanOrEqual(4);
     }
   });

@@ -37,8 +37,8 @@ const MEMBERS = { r1: '10.81.0.1', r2: '10.81.0.2', r3: '10.81.0.3' };
 const HOSTS = { cut: '10.81.0.4', connected: '10.81.0.5', caller: '10.81.0.6' };
 const LARGE_SERVICE_SIZE = 30;
 /**
- * Maximum multiple of its fair share of traffic that one instance of a large service may get in one
- * second.
+ * Limit on load imbalance: in any second, an instance of a large service may receive at most this
+ * many times the average traffic per instance.
  */
 const SHARE_FACTOR_MAX = 3;
 const ZERO_WEIGHT_SPLIT = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
@@ -50,7 +50,10 @@ interface Service {
   readonly size: number;
   readonly cut: number;
   readonly minimumHealthy: number;
-  /** The host that runs three additional instances of a version with weight 0. */
+  /**
+   * The host that runs three extra instances of the service. They have a version that the traffic
+   * split gives weight 0, so they must receive no calls.
+   */
   readonly idleOn?: 'cut' | 'connected';
 }
 

@@ -1,9 +1,9 @@
 /**
- * F14, E16: tests hostile HTTP/2 traffic that no library would send. Whatever a connection does,
- * only that connection is affected: the member stays up, its memory stays bounded, and it serves
- * its other clients. The test floods the leader of a real cluster with raw frames under steady
- * writes (test/integration/protocols/grpc/hostile checks that broken connections are closed). It
- * also points our client at a server that does the same.
+ * F14, E16: tests hostile HTTP/2 traffic that no library would send. Only the offending connection
+ * may be affected: the member stays up, its memory stays bounded, and it serves its other clients.
+ * The test floods the leader of a real cluster with raw frames under steady writes
+ * (test/integration/protocols/grpc/hostile checks that broken connections are closed). It also
+ * tests the SDK against a server that floods it with such frames.
  */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';

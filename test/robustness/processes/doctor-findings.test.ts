@@ -23,7 +23,8 @@ interface DoctorReport {
 }
 
 /**
- * Checks to ignore. Other tests load this machine and its disk, which is not a fault of any member.
+ * `rollcall doctor` checks whose findings the tests ignore. The `load` check may fire only because
+ * other tests are using the same machine and disk.
  */
 const IGNORED_CHECKS = new Set(['load']);
 const TIMEOUT_MS = 90_000;

@@ -34,8 +34,8 @@ beforeAll(async () => {
 afterAll(() => closeCluster?.());
 
 /**
- * Restarts a member with the given injected fault and returns it once it is ready. A one-shot fault
- * is gone after it has fired.
+ * Restarts the member that has `role` with the named fault injected, and returns the member once it
+ * is ready. A one-shot fault fires only once, so its test needs no restart to remove it.
  */
 async function restartWithFault(affliction: string, role: 'leader' | 'follower') {
   const found = await findMemberByRole(cluster, role);

@@ -105,7 +105,8 @@ test('D3 sessions with a longer timeout survive when all members are suspended f
       await fixture.untilReady();
       await run.untilOperations(100);
     },
-    // The last touch before the suspension may already be a third of the session timeout old.
+    // Use a timeout well above the 60 s pause, because a client's last heartbeat before the pause
+    // may already be a third of the session timeout old.
     { sessionTimeoutsMs: [95_000] },
   );
   expect(lostSessions(history)).toEqual([]);

@@ -31,8 +31,8 @@ function createCli(cluster: TestCluster): Processes {
 }
 
 /**
- * Waits until the cluster has `count` voters. It polls because the queried member may be the last
- * to learn of a change.
+ * Waits until the cluster has `count` voters. Polling is needed because the member that answers the
+ * query may not have applied the latest membership change yet.
  */
 function untilVoters(client: Client, count: number): Promise<string[]> {
   const readVoters = async () => {
@@ -61,7 +61,8 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   cluster.rejoinWithEmptyDisk('r2');
   await cluster.untilReady('r2', 30_000);
 
-  // The replacement must not dial its dead predecessor, which had the same address.
+  // The replacement member has the same address as the dead member that it replaces. It must not
+  // dial that address, or it would connect to itself.
   expect(cluster.member('r2').log).not.toContain('has the same member ID as this member');
 
   const after = await untilVoters(client, 3);
@@ -98,8 +99,8 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   cluster.start('r2');
   await cluster.untilReady('r2');
 
-  // The replacement's address is not in any initial member list. A copy of its data directory that
-  // starts next to it must still detect it there.
+  // A second process started on a copy of the replacement member's data directory must detect that
+  // the member is already running, even though its address is not in any initial member list.
   rmSync(currentDataCopy, { recursive: true });
   cpSync(dataDir, currentDataCopy, { recursive: true, filter: (path) => !/lock/i.test(path) });
   const [clientPort, peer, http] = await freePorts(3);

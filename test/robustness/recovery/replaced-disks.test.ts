@@ -35,8 +35,8 @@ const WATCHES_PER_CLIENT = 50;
 const SESSIONS_PER_CLIENT = 10;
 const SESSION_CLIENTS = scaled(3, 30);
 /**
- * Approximate duration of a join: the new member catches up as a learner, and waits until its
- * predecessor has been unreachable for long enough.
+ * Approximate time that a new member needs to join: it catches up as a learner, then waits until
+ * the member that it replaces has been unreachable for long enough.
  */
 const JOINING_MS = 6_000;
 const REST_MS = scaled(200, 2_000);
@@ -181,8 +181,8 @@ async function measureChange(
 }
 
 /**
- * Waits until the cluster has `count` voters. It polls because the queried member may be the last
- * to learn of a change.
+ * Waits until the cluster has `count` voters. Polling is needed because the member that answers the
+ * query may not have applied the latest membership change yet.
  */
 function untilVoters(client: Client, count: number): Promise<unknown> {
   const hasVoterCount = async () => {
@@ -209,7 +209,8 @@ async function verifyDrill({ cluster, client, load, catalog, mirrors }: Drill): 
     upsets: [],
   });
   const watchedNodeCount = () => mirrors.reduce((sum, { nodes }) => sum + nodes.size, 0);
-  // Each watch also contains its parent node.
+  // Each watch holds its parent node in addition to the written nodes, so expect one extra node per
+  // watch.
   await until(
     () => watchedNodeCount() === load.count + mirrors.length,
     'the watches have shown every write',

@@ -95,8 +95,8 @@ test('H14: connected clients keep working through two restores, and members of t
     expect(revision).toBeGreaterThan(lastRevision);
     lastRevision = revision;
     expect(view.instances.map(({ id }) => id)).toEqual(['gone', 'one']);
-    // The restored member knows only the backup's contents and the registrations that were
-    // reclaimed since.
+    // The restored cluster lists both instances from the backup. `one` has registered again; `gone`
+    // has not, so it stays flagged as suspect (not confirmed alive).
     const { instances } = await client.instances('web');
     expect(instances.map(({ id, suspect }) => [id, suspect])).toEqual([
       ['gone', true],
@@ -104,8 +104,9 @@ test('H14: connected clients keep working through two restores, and members of t
     ]);
     const table = (await processes.run('instances', 'web')).out;
     expect(table).toMatch(/^gone .* SUSPECT *\none .* UP *$/m);
-    // Start a member of the old cluster. After the first restore it belongs to a different cluster,
-    // and after the second to an earlier epoch of this one.
+    // Start a member that still has its data from before the restore; it must be rejected. The
+    // first restore creates a different cluster, and the second (with `--replace`) starts a new
+    // epoch of the same cluster.
     cluster.start('r2');
     const isRejected = () => logEvents(cluster.member('r2').log).includes('peer.refused');
     if (extraFlags.length === 0) await until(isRejected, 'it is refused');

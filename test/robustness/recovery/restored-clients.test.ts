@@ -22,8 +22,8 @@ const ZOOKEEPER_WRITER = fileURLToPath(
 );
 const INTERVAL_MS = 10;
 /**
- * Minimum number of revisions, zxids and fencing tokens that each client must receive between two
- * faults.
+ * Number of new revisions, zxids or fencing tokens that each client must receive before the test
+ * moves on to its next backup or restore step.
  */
 const NUMBERS_MIN = 5;
 
@@ -64,8 +64,8 @@ async function register(endpoints: readonly string[], name: string) {
 }
 
 /**
- * Calls the service continuously through a discovery. Every failed call is recorded, and none is
- * repeated.
+ * Calls the `web` service in a loop through the SDK's service discovery. Records every call that
+ * fails, and adds no retries of its own.
  */
 async function callContinuously(endpoints: readonly string[]) {
   const view = await createClient(endpoints).discover('web').ready({ min: 2 });

@@ -75,7 +75,8 @@ test('H11, H12: a rolling upgrade and rollback lose no request, and rollback is 
     const [firstFollower, secondFollower] = (await rig.followers()) as [string, string];
     const leader = await rig.untilLeader();
     await upgrader.restartWith(firstFollower, NEXT_BUILD);
-    // Make the upgraded member the leader of members with the older build, and crash it later.
+    // Make the upgraded member the leader while the other members still run the older build. The
+    // test crashes this leader later.
     await upgrader.run('members', 'transfer-leader', firstFollower);
     await upgrader.restartWith(leader, NEXT_BUILD);
     await upgrader.crashAndStartWith(firstFollower, NEXT_BUILD);

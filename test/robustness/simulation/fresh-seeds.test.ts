@@ -1,4 +1,7 @@
-/** The long simulation. It runs the seeds that come after those of the integration tier. */
+/**
+ * Runs the deterministic cluster simulator on many random seeds, beyond those that the integration
+ * tests already cover.
+ */
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';

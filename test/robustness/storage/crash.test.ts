@@ -77,8 +77,9 @@ function resetStep(model: Model, random: Random): Step {
 }
 
 /**
- * Runs random steps, up to two concurrently, until the disk stops. Returns the models that recovery
- * may legitimately produce.
+ * Runs random log operations, up to two at a time, until the simulated disk stops responding.
+ * Returns every log state that recovery may validly produce: the last acknowledged one and all
+ * later ones.
  */
 async function runUntilStopped(log: LogStore, start: Model, random: Random): Promise<Model[]> {
   const models = [start];

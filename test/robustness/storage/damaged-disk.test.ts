@@ -91,7 +91,8 @@ test('a member whose state row and digest were changed together is fenced and re
   expect(redact(fenced.text, { revision: /\d+/g })).toMatchInlineSnapshot(
     `"fenced: the state differs from the majority's at revision <revision>"`,
   );
-  // The member exposes the damaged core until its replacement is serving.
+  // A member with divergent data restarts internally with a new core. `getCore` returns the old,
+  // damaged core until the new one is serving.
   const hasSuccessor = () => getCore(member) !== damagedCore;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
   expect(countLogged(cluster, config.name, 'quarantine.started')).toBeGreaterThan(0);
@@ -136,8 +137,8 @@ async function expectRecovery(cluster: Cluster, config: MemberConfig): Promise<v
   await until(() => !restarted.service.status().isQuarantined);
   expect(existsSync(join(config.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(config.dataDir).some((file) => file.startsWith('damaged-'))).toBe(true);
-  // Stop the leader, so that the recovered member must vote and acknowledge to form a majority with
-  // the third.
+  // Stop the leader. The next write can then commit only if the recovered member votes and
+  // acknowledges entries, because it and the one other member are the only majority.
   const leader =
     others.find(({ service }) => service.status().self.role === 'leader') ?? others[0]!;
   await leader.close();

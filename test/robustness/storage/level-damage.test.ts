@@ -1,8 +1,8 @@
 /**
- * Tests that, whatever happens to a file in a LevelDB directory, opening and reading it either
- * reports damage or returns what was written. LevelDB aborts the process on some corrupt tables, so
- * the damage is applied and read in a child process. The state may be older only if LevelDB's own
- * log is truncated, because the Raft log still has those entries.
+ * Tests that after any damage to a file in a LevelDB directory, reading the database either reports
+ * the damage or returns what was written. The one exception is a truncated LevelDB log, which may
+ * yield an older state, because the Raft log still has the missing entries. The test runs in a
+ * child process, because LevelDB aborts on some corrupt tables.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

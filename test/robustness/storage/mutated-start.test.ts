@@ -1,9 +1,9 @@
 /**
- * Tests that, whatever happens to one of a member's files, its next start has one of three
- * outcomes: it starts intact, it enters quarantine and logs why, or it refuses to start and says
- * why. It never loads data that was not stored, never throws anything else, and the following start
- * is no worse. Applies seeded mutations to one file at a time, in memory and in a real directory
- * with LevelDB.
+ * Tests that after any damage to one of a member's files, its next start has one of three outcomes:
+ * it starts intact, it enters quarantine (stops serving until it has resynchronized) and logs why,
+ * or it refuses to start and says why. It must never load data that was not stored or throw an
+ * unexpected error, and a second start must obey the same rules. Applies seeded mutations to one
+ * file at a time, in memory and in a real directory with LevelDB.
  */
 import {
   cpSync,
@@ -40,7 +40,8 @@ const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };
 function validateStart(start: StartResult): string | undefined {
   if (start.bad !== undefined) return start.bad;
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
-  // A tail that looks torn is truncated, which must be logged. No other entry may be missing.
+  // The log may end early only because the member truncated what looked like a partly written last
+  // record, and the member must have logged that truncation.
   if (isShort && !start.reason.includes('log.truncated'))
     return `the log ends early at ${start.index}, but no truncation was logged`;
   return start.kind !== 'whole' && start.reason === '' ? 'no reason' : undefined;
@@ -68,8 +69,8 @@ async function startTwice(
 const VALID_OUTCOMES = ['whole', 'quarantine', 'refused'];
 
 /**
- * Asserts that every seed had a valid outcome and that each outcome occurred, since otherwise the
- * mutations prove nothing.
+ * Asserts that every mutated start had a valid outcome (intact, quarantined or refused). Each of
+ * the three must also occur at least once, which shows that the mutations exercise every path.
  */
 function expectValidOutcomes(outcomes: ReadonlyMap<string, string>): void {
   const unexpected = [...outcomes].filter(([, outcome]) => !VALID_OUTCOMES.includes(outcome));

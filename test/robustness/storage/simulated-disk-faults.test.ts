@@ -18,7 +18,10 @@ import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
 import { redact } from '../../support/redact.js';
 
-/** Checkpoints frequently, so that there are stored states and short logs to damage. */
+/**
+ * Member settings that checkpoint often and keep the log short, so that injected faults hit stored
+ * checkpoints as well as the log.
+ */
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 const WRITES = Number(process.env.SIM_DISK_WRITES ?? 120);
 const SEEDS = Number(process.env.SIM_DISK_SEEDS ?? 3);

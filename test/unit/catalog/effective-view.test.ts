@@ -1,6 +1,6 @@
 /**
- * Tests that a client that applies the changes between effective views ends up with the effective
- * instances, and that few events are needed.
+ * Tests the incremental updates that tell a subscriber which instances receive traffic, and with
+ * which weights: applying them yields the correct list, and few are needed.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

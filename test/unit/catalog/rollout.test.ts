@@ -244,7 +244,7 @@ function simulateStep(rollout: Rollout, failureRates: FailureRates, draw: Random
     });
     if (nextState !== undefined) return nextState;
     if (nextFailureAt < requestLimit) continue;
-    // A version that looks bad stays at its step and receives more requests.
+    // While the rollout has not decided, it stays at this step, so simulate more requests.
     if (requestLimit > 1e6)
       throw new Error(`no decision after ${newFailures} failures in ${requestCount} requests`);
     requestLimit += 500;
@@ -276,7 +276,8 @@ test.each([0.001, 0.01])(
   },
 );
 
-// `node test/tools/drill.mjs simulation/rollouts` runs this model at full length.
+// This is a short run of the rollout simulation. `node test/tools/drill.mjs simulation/rollouts`
+// runs it at full length.
 test.each(CORRECT_SCENARIOS)(
   'a correct version (%s) is not rolled back in the traffic model',
   (scenario) => {

@@ -1,6 +1,6 @@
 /**
- * Tests the rollout verdict: a worse version is detected, a good version is promoted, and no single
- * reporting identity among many decides the outcome.
+ * Tests how a rollout judges a new version from callers' reports: a worse version is detected, a
+ * good one is promoted, and no single caller among many decides the outcome.
  */
 import { describe, expect, test } from 'vitest';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';

@@ -1,6 +1,6 @@
 /**
- * Checks that each call to a split service is counted under its version and the split weight in
- * force when it ended, and that a failure of the new version triggers an early report.
+ * Checks that each call to a service with a traffic split is counted under its version and the
+ * current split percentage, and that a failure of the new version is reported to the cluster early.
  */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';

@@ -17,7 +17,10 @@ async function simulateEventLoopLag(time: TestTime, ms: number): Promise<void> {
   for (let passedMs = 0; passedMs < ms; passedMs += STALL_MS) await time.stall(STALL_MS);
 }
 
-/** Creates a client that has a session and has just lost its spare connection. */
+/**
+ * Creates a client that has a session and has just lost its spare connection (a second connection,
+ * to another member, kept for failover).
+ */
 async function setUpWithoutSpare() {
   const fixture = setUp({ session: SESSION });
   await fixture.time.advance(11_000);
@@ -60,8 +63,8 @@ test('a client with constant event loop lag still switches away from a member th
 });
 
 /**
- * Simulates a member that is partitioned from the leader: it reports stale once and confirms no
- * touches, but still responds to probes.
+ * Simulates a member that is partitioned from the leader: it reports once that its data is stale
+ * and stops confirming session keepalives (touches), but still responds to liveness probes.
  */
 function partitionFromLeader({ streams }: FakeMember): void {
   for (const stream of streams) {

@@ -1,4 +1,7 @@
-/** Tests the state of one watch across streams and members: ordering, resyncs and snapshots. */
+/**
+ * Tests how a client keeps one watch consistent across reconnects: event ordering, snapshots, and
+ * recovery from missed events.
+ */
 import { describe, expect, test } from 'vitest';
 import { WatchAssembler } from '../../../src/client/core/watch.js';
 import type * as wire from '../../../src/gen/index.js';

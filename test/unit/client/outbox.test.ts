@@ -1,6 +1,6 @@
 /**
- * Tests the outbox: which operations are sent, in which order and with which sequence numbers,
- * however often the stream is lost.
+ * Tests the outbox, the client's queue of outgoing operations: which are sent, in which order and
+ * with which sequence numbers, however often the stream is lost.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests registrations as desired state: what ends up in the catalog after session losses, late
- * responses and updates.
+ * Tests that the client keeps the catalog in line with what the application registered, despite
+ * session losses, late responses and updates.
  */
 import { describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/client/core/connection.js';
@@ -270,7 +270,8 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
 
   test('an instance registers again well within the default session timeout', async () => {
     const recoveryTimesMs: number[] = [];
-    // Every backoff takes its maximum, and the partition ends in each phase of the retry cycle.
+    // Every backoff takes its maximum. The partition length varies so that it ends at different
+    // points between two retries.
     for (let i = 0; i < 11; i++) recoveryTimesMs.push(await measureRecoveryMs(120_000 + i * 1_000));
     expect(Math.max(...recoveryTimesMs)).toBeLessThanOrEqual(7_500);
   });

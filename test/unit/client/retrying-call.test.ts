@@ -1,6 +1,6 @@
 /**
- * Tests calls to picked instances (in-flight accounting, retries and deadlines), and the buffers
- * behind watches and observable states.
+ * Tests the SDK's calls to load-balanced instances (in-flight accounting, retries and deadlines).
+ * Also tests the event buffer of a watch and the observable value type.
  */
 import { getEventListeners } from 'node:events';
 import { beforeEach, describe, expect, test } from 'vitest';

@@ -1,5 +1,6 @@
 /**
- * Tests what a service view reports when a different cluster replaces the one that it was watching.
+ * Tests which instances the SDK's service cache reports when a different cluster replaces the one
+ * that it was watching.
  */
 import { expect, test } from 'vitest';
 import {

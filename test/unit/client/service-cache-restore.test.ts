@@ -1,7 +1,8 @@
 /**
- * Tests what a view reports after its cluster is restored from a backup. The view's own list is
- * newer than the backup, so it keeps that list and updates it as instances re-register. A view
- * without a previous list uses the restored suspects.
+ * Tests which instances the SDK's service cache reports after the cluster is restored from a
+ * backup. The cached list is newer than the backup, so it is kept and updated as instances
+ * re-register. A cache without a previous list uses the instances from the backup, which are marked
+ * as suspect.
  */
 import { expect, test } from 'vitest';
 import type * as wire from '../../../src/gen/index.js';

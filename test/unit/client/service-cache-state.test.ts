@@ -46,7 +46,10 @@ const stateWithSource = (
   ...fields,
 });
 
-/** Each row lists the resulting source for each starting source, in the order of `SOURCES`. */
+/**
+ * Each row names an update to the service cache, and lists the data source that results from each
+ * possible starting source, in the order of `SOURCES`.
+ */
 test.each<[keyof typeof UPDATES, string]>([
   ['a disk cache entry', 'saved saved view unconfirmed confirmed restored'],
   ['a disk cache entry ahead of the member', 'saved saved saved saved confirmed saved'],

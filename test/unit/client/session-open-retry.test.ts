@@ -1,7 +1,7 @@
 /**
- * Checks that a client that retries opening sessions leaves behind no more sessions than it
- * requested concurrently. An attempt that timed out may still be applied later, and that session
- * would then live until its timeout.
+ * Checks that a client that retries opening sessions does not leak them: it creates no more
+ * sessions than it requested concurrently. An attempt that timed out may still be applied later,
+ * and its session would then live until it times out.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';

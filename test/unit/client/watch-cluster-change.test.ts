@@ -1,7 +1,7 @@
 /**
  * Tests value and leader watches when a different cluster replaces the original one. The revisions
- * of the two clusters are unrelated, and the new cluster soon reuses the same numbers. The tests
- * feed the watches by hand.
+ * of the two clusters are unrelated, so the same numbers recur. The tests pass watch responses in
+ * directly, without a server.
  */
 import { expect, test } from 'vitest';
 import { AuthErrorTracker, NOOP_LOGGER } from '../../../src/client/core/log.js';

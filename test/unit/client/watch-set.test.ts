@@ -1,6 +1,7 @@
 /**
- * Tests the watches of one connection. A bookmark covers all watches at once, so the client must
- * know which of them the member had started when it sent the bookmark.
+ * Tests the watches of one connection. A bookmark (a message confirming progress up to a revision)
+ * covers all watches at once, so the client must know which of them the member had already started
+ * when it sent the bookmark.
  */
 import { expect, test } from 'vitest';
 import { PROBE_REQUEST } from '../../../src/client/core/operation.js';

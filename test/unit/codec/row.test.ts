@@ -1,6 +1,7 @@
 /**
- * Tests checkpoint rows: they round-trip, and their keys sort so that a loader can link each row to
- * the earlier ones.
+ * Tests the encoding of checkpoint rows (the key-value records of a state snapshot). Rows
+ * round-trip, and their keys sort so that a row is loaded after the rows it refers to, such as its
+ * parent node.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests the JSON encoding of service settings: valid settings round-trip, and stored data is never
- * trusted.
+ * Tests the JSON encoding of service settings: valid settings round-trip, and malformed stored data
+ * is ignored or rejected without throwing.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -77,8 +77,9 @@ describe('service settings encoding', () => {
 
 describe('validation of service settings before they are proposed', () => {
   const tooManyFields = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
-  // The last column is data that the message must contain; the snapshot has the whole text.
-  // The prefix "too large" is not prose: the API derives the code TOO_LARGE from it.
+  // The last column lists fragments that the validation error must contain; the snapshot checks the
+  // full text. The prefix "too large" must not change, because the API derives the error code
+  // TOO_LARGE from it.
   const rows: [string, Partial<ServiceSettings>, string[]][] = [
     ['minimumHealthy above 100', { minimumHealthy: 101 }, ['100']],
     ['a negative minimumHealthy', { minimumHealthy: -1 }, ['100']],

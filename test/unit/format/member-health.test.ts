@@ -1,6 +1,6 @@
 /**
  * Tests member health reporting: a member counts toward the quorum only if it follows the leader,
- * and any other member is named with a hint.
+ * and the report names every unhealthy member with a troubleshooting hint.
  */
 import { expect, it } from 'vitest';
 import { createNoQuorumError } from '../../../src/cli/commands/status.js';
@@ -24,13 +24,13 @@ const BASE_STATUS = {
   clusterVersion: 3,
   autoUpgrade: false,
 };
-/** How the other members report a member that they have not heard from recently. */
+/** The status that peers report for a member they have not heard from recently. */
 const UNREACHABLE = { role: 'unreachable' };
 
 /** Matches hints that would disrupt a working member. */
 const DISRUPTIVE_HINT = /restart|empty|recover|stop that/;
 
-/** Builds the view of a member. By default it is r3, a healthy follower of r1. */
+/** Builds the status report for one cluster member. The default is r3, a healthy follower of r1. */
 function makeMemberView(
   member: object,
   view: object | undefined = {},
@@ -55,7 +55,10 @@ function makeMemberView(
   } as MemberView;
 }
 
-/** Builds the view of a member that did not report its own status. */
+/**
+ * Builds the status report for a member that did not respond itself and is only described by a
+ * peer.
+ */
 const makeViewWithoutSelfReport = (member: object, overrides: object = {}) => ({
   ...makeMemberView(member, {}, overrides),
   view: undefined,

@@ -1,6 +1,6 @@
 /**
- * Tests the hash against published MurmurHash3_x86_32 vectors, and the mixer against the avalanche
- * criterion.
+ * Tests the hash function against published MurmurHash3_x86_32 vectors, and checks that `mix`,
+ * which combines two hashes, meets the avalanche criterion.
  */
 import { expect, test } from 'vitest';
 import { hash32, mix } from '../../../src/lib/murmur3.js';

@@ -1,6 +1,6 @@
 /**
- * Raw node writes bypass validation, so these tests check that one malformed instance cannot make a
- * shared response unreadable.
+ * Checks that one malformed instance cannot break the Consul, Eureka or DNS response for its whole
+ * service. Such an instance can exist because writing its node directly bypasses validation.
  */
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
@@ -27,7 +27,10 @@ const anything = fc.oneof(
   number,
 );
 
-/** A valid object in which some fields have arbitrary values. */
+/**
+ * Returns a fast-check generator of copies of `valid` in which up to two of `fields` have arbitrary
+ * values.
+ */
 function corrupted(valid: object, fields: readonly string[]) {
   const changes = fc.dictionary(fc.constantFrom(...fields), anything, { maxKeys: 2 });
   return changes.map((changedFields) => ({ ...valid, ...changedFields }));

@@ -1,6 +1,7 @@
 /**
- * Where two voters are a majority, a follower commits an entry as soon as it is on the leader's
- * disk and on its own. These tests cover that rule across changes of term and of membership.
+ * Tests early commit on followers across term and membership changes. When two voters form a
+ * majority, a follower commits an entry as soon as both the leader and the follower have it on
+ * disk.
  */
 import { describe, expect, it } from 'vitest';
 import { createConfiguration } from '../../support/raft/entries.js';
@@ -13,7 +14,10 @@ import {
   send,
 } from './support/thesis.js';
 
-/** Delivers messages until the member leads. What it sends as the leader stays undelivered. */
+/**
+ * Ticks the named member and delivers vote messages until it is elected. The messages that it then
+ * sends as leader stay undelivered.
+ */
 function campaign(cluster: Cluster, name: string): void {
   for (const { id } of cluster.members.values())
     cluster.act(id, ({ raft }) => raft.leader && raft.peerDown(raft.leader));
@@ -25,8 +29,9 @@ function campaign(cluster: Cluster, name: string): void {
 }
 
 /**
- * Figure 3.7 of the thesis. a leads term 3 and has 2@1 and 3@3 on disk. b has 2@1 on disk, is still
- * writing 3@3, and has received the commit message for it. c is down, with 2@2 on disk.
+ * Builds the scenario of Figure 3.7 in the Raft thesis. Entries are written as index@term. Member a
+ * leads term 3 and has 2@1 and 3@3 on disk. Member b has 2@1 on disk, is still writing 3@3, and has
+ * received the commit message for it. Member c is down, with 2@2 on disk.
  */
 function withEarlierTermOnTwoDisks(): Cluster {
   const cluster = new Cluster(['a', 'b', 'c'], { limits: { appendBytesMax: 1 } });

@@ -1,7 +1,7 @@
 /**
- * Tests the claims of Ongaro's Raft thesis about the basic algorithm that this implementation
- * relies on: one test per claim, grouped by section. `Cluster` checks the five properties of figure
- * 3.2 after every step; here each also has a scenario that targets it. Sections after 3.9 are
+ * Tests the claims of Ongaro's Raft thesis about the basic algorithm: one test per claim, grouped
+ * by section. The `Cluster` test harness checks the five safety properties of figure 3.2 after
+ * every step, and this file adds a scenario that targets each of them. Sections after 3.9 are
  * covered in `thesis-extensions.test.ts`.
  */
 import { describe, expect, it } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Checks that CI runs every test. A suite that is not assigned to a CI slice would never run before
- * a release.
+ * Checks that CI runs every test. CI splits the slow test suites into slices (groups that run as
+ * separate jobs), and a suite that belongs to no slice would never run before a release.
  */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';

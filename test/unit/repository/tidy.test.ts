@@ -63,7 +63,10 @@ function readSources(dir: string): Map<string, string> {
 }
 
 const src = new Map([...readSources('src')].filter(([path]) => !path.startsWith('src/gen/')));
-/** Standalone programs. They follow the same size and header rules as `src`. */
+/**
+ * Directories of standalone programs (scripts, examples, benchmarks). Their files follow the same
+ * size and header rules as `src`.
+ */
 const PROGRAM_DIRS = [
   '.ci',
   'scripts',

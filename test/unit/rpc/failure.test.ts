@@ -1,6 +1,6 @@
 /**
- * Checks that a rejection reads as one sentence, whether its detail is a bare path or a complete
- * explanation.
+ * Checks that the error message for a rejected request reads as one sentence, whether the server's
+ * detail is a bare path or a complete explanation.
  */
 import { expect, test } from 'vitest';
 import { formatRejection } from '../../../src/rpc/failure.js';

@@ -115,7 +115,8 @@ test('the error for a forged JWT does not reveal which issuers the cluster trust
     expect(rejection).toBeInstanceOf(RollcallError);
     return rejection.message;
   };
-  // The message repeats only the token's own claims, and is the same whichever issuers are trusted.
+  // The error message must repeat only the JWT's own claims, so that it reveals nothing about which
+  // issuers the cluster trusts.
   const firstMessage = await getRejectionMessage('https://login.corp');
   expect(await getRejectionMessage('https://other.org')).toBe(
     firstMessage.replace('login.corp', 'other.org'),

@@ -1,6 +1,6 @@
 /**
- * Checks that the leader accepts the forwarded requests of each member exactly once, in the order
- * of their numbers.
+ * Checks that the leader accepts the write requests forwarded by each member exactly once, in the
+ * order of their per-member sequence numbers.
  */
 import { describe, expect, it } from 'vitest';
 import type { Forward } from '../../../src/model/peer-messages.js';

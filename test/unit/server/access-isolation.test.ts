@@ -198,7 +198,7 @@ function dumpStateAsAdmin(solo: SingleMemberCluster): string {
   const { namespaces: _, ...otherQueries } = QUERIES;
   for (const query of Object.values(otherQueries)) admin.sendQuery(query);
   solo.turn();
-  // Ignore the revision, which shows the member's progress and not its data.
+  // Zero the revision, because it advances with every log entry even when no data changes.
   return JSON.stringify(
     admin.deliveries.map((delivery) => ({ ...delivery, revision: 0 })),
     bytesToText,
@@ -234,8 +234,8 @@ describe('a client without a role', () => {
       enableEnforcement(solo);
       const stateBefore = dumpStateAsAdmin(solo);
       const eve = solo.connect({ identities: ['cert:eve'] });
-      // Commands that act on the client's own session get a different error, because it has no
-      // session.
+      // closeSession and skip act on the client's own session. This client has none, so they fail
+      // with an error other than DENIED.
       const response = captureDeliveries(solo, eve, (client) => client.write(body));
       if (!['closeSession', 'skip'].includes(body.kind)) expect(response).toContain('DENIED');
       expect(dumpStateAsAdmin(solo)).toBe(stateBefore);
@@ -249,7 +249,8 @@ describe('a client without a role', () => {
       enableEnforcement(solo);
       const eve = solo.connect({ identities: ['cert:eve'] });
       const response = captureDeliveries(solo, eve, (client) => client.sendQuery(query));
-      // A client may always ask about its own session, even if it has none.
+      // The `owned` query lists only the nodes of the client's own session, so it is allowed
+      // without a role.
       if (query.type !== 'owned') expect(response).toMatch(/DENIED|denied/);
       expect(response).not.toContain(SECRET);
     },

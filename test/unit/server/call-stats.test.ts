@@ -1,7 +1,7 @@
 /**
- * Goal: a member aggregates the call stats that callers report, counts each report once, and
- * retains it for the documented period. Invalid or excessive reports can neither exhaust its memory
- * nor falsify the stats.
+ * Checks that a member aggregates the call statistics that SDK clients report, counts each report
+ * once, and retains it for the documented period. Invalid or excessive reports must neither exhaust
+ * its memory nor falsify the statistics.
  */
 import { expect, test } from 'vitest';
 import { encodeSettings } from '../../../src/codec/settings.js';

@@ -1,6 +1,6 @@
 /**
- * Goal: a restore that loads only the rows it may change produces the same state as a restore that
- * loads all rows.
+ * Checks that a backup restore that loads only the checkpoint rows it may change produces the same
+ * state as a restore that loads all rows.
  */
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
@@ -32,8 +32,8 @@ function load(tree: Tree, rows: readonly CheckpointRow[]): Tree {
 }
 
 /**
- * Test states. The first has names that sort between a node and its descendants, and deeply nested
- * locks. The second has no ephemeral data.
+ * Builders of the states to restore. The first state has instances, deeply nested locks, and names
+ * that sort between a node and its descendants. The second has no sessions or ephemeral nodes.
  */
 const STATES: Readonly<Record<string, () => Driver>> = {
   'with servers and locks': () => {

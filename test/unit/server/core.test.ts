@@ -1,6 +1,6 @@
 /**
- * Tests the complete member core from a client's point of view: ordering, limits, touches and
- * staleness.
+ * Tests the complete member core from a client's point of view: response ordering, limits, session
+ * heartbeats, and STALE notices after quorum loss.
  */
 import { describe, expect, it } from 'vitest';
 import { asTerm } from '../../../src/model/ids.js';
@@ -13,8 +13,8 @@ import { create, Driver, remove, set } from '../../support/state/driver.js';
 import { OTHER_VOTER, SELF, SingleMemberCluster, VOTER } from './support.js';
 
 /**
- * Builds the state of another member at `revision`, which includes this member's first `number`
- * requests.
+ * Builds a snapshot at `revision`, as another member would send it. The first `number` writes
+ * forwarded by the member under test are already applied in it.
  */
 function buildLaterState(revision: number, number: number) {
   const driver = new Driver();
@@ -299,8 +299,7 @@ describe('session expiry', () => {
   it('a session gets its full timeout when the client disconnects from a member that has had no leader contact', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connectSession(1, 500);
-    // The member was paused, and the first thing it notices afterwards is that its client
-    // disconnected.
+    // Simulate a 5 s process pause, after which the member first sees the client disconnect.
     solo.nowMs += 5_000;
     client.attachment.close('peerClosed');
     solo.advance(1_000);

@@ -1,6 +1,6 @@
 /**
- * Goal: a member warns that `initial-members` is ignored when the list no longer matches the
- * bootstrapped cluster, and only then. Method: checks only the warning text.
+ * Checks that a member warns that `initial-members` is ignored only when that list no longer
+ * matches the bootstrapped cluster.
  */
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';

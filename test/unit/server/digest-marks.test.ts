@@ -1,6 +1,6 @@
 /**
- * Goal: the leader proposes digest markers often enough to detect corruption quickly, but not
- * needlessly.
+ * Checks that the leader proposes digest markers (log entries at which all members hash and compare
+ * their state) often enough to detect corruption quickly, but not needlessly.
  */
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';

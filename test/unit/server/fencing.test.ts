@@ -1,6 +1,6 @@
 /**
- * Checks that a fenced member restarts only a limited number of times, and that leadership is
- * transferred to a member that can take it.
+ * Checks that a member that fences itself (stops serving because its data is untrusted) restarts
+ * only a limited number of times, and that leadership is transferred only to a healthy member.
  */
 import { expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';

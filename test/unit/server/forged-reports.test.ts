@@ -1,6 +1,6 @@
 /**
- * Checks that one forging reporter has exactly the effect on a rollout that docs/guides/rollouts.md
- * states.
+ * Checks that a single client that sends forged call statistics affects a canary rollout exactly as
+ * docs/guides/rollouts.md states.
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests the index queue against a sorted list: it always yields the lowest index, and loses no
- * item.
+ * Tests the min-heap of pending reads against a sorted list: it always yields the read with the
+ * lowest log index, and loses no item.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -34,7 +34,7 @@ test('a mostly idle member with frequent checkpoints tracks only a few of them a
   for (let i = 1; i <= 1_000; i++) takeCheckpoint(i, 1);
   expect(takeTrimIndex()).toBe(0);
   takeCheckpoint(1_001, 400);
-  // Only checkpoints that are at least one eighth of the retained bytes apart are trim points.
+  // The log can be trimmed only at checkpoints that are at least RETAINED_BYTES / 8 apart.
   expect(takeTrimIndex()).toBe(375);
 });
 

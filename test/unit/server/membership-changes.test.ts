@@ -103,7 +103,8 @@ test('a removed name can be readmitted for as long as its joining member may be 
   const add = { action: 'add', name: 'r4', isDryRun: true, by: actor } as const;
   expect(sendRequest(add)).toBe('INVALID_ARGUMENT');
   expect(sendRequest({ action: 'join', member: member('r4'), by: actor })).toBe('DENIED');
-  // The joining member waits three seconds for each dead member.
+  // A joining member waits three seconds for each dead member that it contacts, so 6.5 s covers two
+  // of them.
   advance(6_500, ['r2', 'r3']);
   expect(sendRequest(add)).toBeUndefined();
   advance(60_000, ['r2', 'r3']);

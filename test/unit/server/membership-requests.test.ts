@@ -1,6 +1,6 @@
 /**
- * Checks that no membership request can break a peer link or crash a process. Tests the request
- * forwarding alone.
+ * Checks that an invalid membership request cannot break a peer connection or crash a process.
+ * Tests only the forwarding of requests to the leader.
  */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';

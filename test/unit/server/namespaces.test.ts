@@ -79,7 +79,7 @@ interface Step {
 }
 
 const NAMESPACES = ['a', 'b', ''];
-/** Number of property test runs. It is small because each run needs four clusters. */
+/** Number of property test runs. It is small because each run starts four clusters. */
 const RUNS = 10;
 
 /** Runs the steps of all three clients on one member, and returns what each client received. */
@@ -190,7 +190,7 @@ describe('a client in a namespace', () => {
     };
     expectDenied();
     cluster.writeAsAdmin(setRule('cert:root', roleBinding('admin')));
-    // This wildcard applies only to tokens of the default namespace.
+    // A `token:*` binding in the default namespace does not match the tokens of other namespaces.
     cluster.writeAsAdmin(setRule('token:*', roleBinding('admin')));
     cluster.writeAsAdmin(ENFORCE);
     expectDenied();

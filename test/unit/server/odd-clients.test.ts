@@ -1,7 +1,7 @@
 /**
- * Tests that clients that behave unlike the SDK (two sessions on one connection, floods of touches,
- * a watch cancelled before it starts) cause no harm and leak nothing. Steps a single-member cluster
- * one event-loop iteration at a time.
+ * Checks that clients that behave unlike the SDK (two sessions on one connection, floods of
+ * heartbeats, a watch cancelled before it starts) cause no harm and leak nothing. Steps a
+ * single-member cluster one event-loop iteration at a time.
  */
 import { expect, test } from 'vitest';
 import { SingleMemberCluster } from './support.js';

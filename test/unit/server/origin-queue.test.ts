@@ -1,6 +1,6 @@
 /**
- * Tests the origin queue, which holds writes on their way to the leader. Every request number must
- * arrive exactly once and in order, however often sending restarts.
+ * Tests `OriginQueue`, the queue of writes that a member forwards to the leader. Every numbered
+ * write must arrive exactly once and in order, however often sending restarts.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -65,7 +65,7 @@ describe('a follower partitioned from its leader', () => {
     trio.advance(300);
     expect(client.takeDeliveries()).toContain('touched 1');
     trio.partitioned.add(trio.idOf(follower));
-    // Wait until touches reported before the partition have been confirmed.
+    // Wait until the session heartbeats reported before the partition have been confirmed.
     trio.advance(300);
     client.takeDeliveries();
     for (let number = 2; number < 12; number++) {

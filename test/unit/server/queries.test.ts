@@ -248,7 +248,8 @@ describe('the service query', () => {
       fixture.addWatcher('/services/web', 'subtree'),
       fixture.addWatcher('/services', 'subtree'),
       fixture.addWatcher('/', 'subtree'),
-      // A watch on a single node is not a subscriber. Every registration has one on its own node.
+      // Watches on a single node do not count as subscribers of the service, because every
+      // registered instance watches its own node.
       fixture.addWatcher('/services/web/a', 'node'),
       fixture.addWatcher('/services/web', 'node'),
       fixture.addWatcher('/services/other', 'children'),

@@ -1,6 +1,6 @@
 /**
- * Tests the reaper, with which the leader expires empty containers, idle TTL nodes and timed
- * overrides.
+ * Tests the reaper, the leader's background scan that deletes empty container nodes, idle TTL nodes
+ * and expired operator overrides.
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody, SetOverride } from '../../../src/model/command.js';

@@ -156,8 +156,8 @@ describe('the order of responses and events', () => {
     reads.requestReadIndex();
     rounds.startNext(0);
     rounds.onResponse(startedRounds[0]!, asIndex(4));
-    // The member catches up in one event-loop iteration, which includes the write of its own
-    // client.
+    // Apply the three missing entries in one event-loop iteration. The last one is the write that
+    // this connection's client is waiting for.
     fixture.applyAndPublish(create('/a/1'), create('/a/2'), create('/b'));
     const outcome = { type: 'done' } as const;
     connection.complete(change, { type: 'outcome', id: 2, outcome, revision: rev(4) });

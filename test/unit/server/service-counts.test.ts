@@ -93,7 +93,8 @@ it("a service's counts date from the change of its expected size, not from its l
   setFields({ expected: '3' });
   expect(counts.getCounts('web').since).toBe(driver.time);
   expect(driver.time).toBeGreaterThan(since);
-  // The result is the same if the service is first queried only now.
+  // A new `InstanceCounts`, which did not see the changes happen, must report the same last-changed
+  // time.
   expect(new InstanceCounts(driver).getCounts('web').since).toBe(driver.time);
 });
 

@@ -283,7 +283,8 @@ describe('a mass disconnect', () => {
   });
 });
 
-// ---- Property test: random operations in random order ----
+// Types and reference model for the property test below, which applies random session operations to
+// the expiry timers.
 
 type Step =
   | { readonly type: 'pass'; readonly ms: number }

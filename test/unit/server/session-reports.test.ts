@@ -1,6 +1,6 @@
 /**
- * Tests the session reports that a member sends to the leader, and when a client's heartbeat
- * (touch) may be acknowledged (contract S2).
+ * Tests session reports, the batches of client heartbeats and disconnects that a member sends to
+ * the leader, and when a heartbeat may be acknowledged to the client (contract S2).
  */
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';

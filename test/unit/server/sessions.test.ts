@@ -1,6 +1,6 @@
 /**
- * Tests sessions as seen from their connection: how they end, what happens when the result window
- * is full, and mass expiry.
+ * Tests sessions as seen from their connection: how they end, what happens when a session has too
+ * many unacknowledged write results, and mass expiry.
  */
 import { describe, expect, it } from 'vitest';
 import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';

@@ -1,6 +1,6 @@
 /**
- * Tests the shutdown delay of a server: it waits for its slowest polling caller, but not for
- * callers that have stopped polling.
+ * Tests how long a deregistering instance should keep serving before it shuts down: long enough for
+ * the slowest client that polls for its service, ignoring clients that have stopped polling.
  */
 import { expect, it } from 'vitest';
 import type { PollerDelay } from '../../../src/model/peer-messages.js';

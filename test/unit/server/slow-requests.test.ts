@@ -1,6 +1,6 @@
 /**
- * Tests the slow request log: each entry names the subject of its request, and one bad minute does
- * not displace the entries of other minutes.
+ * Tests the slow request log: each entry names the path or instance that its request targeted, and
+ * a minute with many slow requests does not evict the entries of other minutes.
  */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';

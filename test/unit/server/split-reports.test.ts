@@ -22,8 +22,8 @@ import {
 } from '../../support/state/rbac-driver.js';
 
 /**
- * Creates a member whose service `web` has a traffic split. Each report contains one failure and
- * one client error.
+ * Creates a member whose service `web` has a traffic split. The returned `report` function submits
+ * call statistics with one failure and one client error.
  */
 function createMemberWithRules(rules: Readonly<Record<string, Rule>>) {
   const state = createEnforcingDriver(rules);

@@ -1,6 +1,6 @@
 /**
- * Tests the leader's suspect monitor against a real state machine, with many suspects and with
- * delayed commits.
+ * Tests the leader's monitor of suspects (timed-out instances that may still be alive) against a
+ * real state machine, with many suspects and with delayed commits.
  */
 import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';

@@ -1,6 +1,6 @@
 /**
- * Tests when timed-out instances are still served as suspects (guarantees M1 to M5), on one real
- * member in virtual time.
+ * Tests when timed-out instances are still served to clients as suspects, meaning that they may
+ * still be alive (guarantees M1 to M5). Uses one real member in virtual time.
  */
 import { describe, expect, it } from 'vitest';
 import { applySpecDefaults } from '../../../src/catalog/spec.js';
@@ -30,10 +30,13 @@ interface StartOptions extends Partial<InstanceSpec> {
   readonly graceMs?: number;
 }
 
-/** Servers with one session each. Their heartbeats are staggered, like those of real servers. */
+/**
+ * A group of simulated service instances with one session each. Their heartbeats are staggered,
+ * like those of real servers.
+ */
 class Fleet {
   readonly solo = SingleMemberCluster.elected();
-  /** Every distinct list of the service `web`, sampled at each step. */
+  /** Every distinct instance list of the service `web` seen so far, sampled at each time step. */
   readonly lists = new Set<string>();
   readonly #connected = new Set<Server>();
   #step = 0;
@@ -67,13 +70,16 @@ class Fleet {
     this.solo.turn();
   }
 
-  /** The servers stop sending heartbeats. Their connections stay open. */
+  /**
+   * Stops the heartbeats of `servers` without closing their connections, then advances time by
+   * `forMs`.
+   */
   stopHeartbeats(servers: readonly Server[], forMs = SETTLE_MS): void {
     for (const server of servers) this.#connected.delete(server);
     this.advance(forMs);
   }
 
-  /** Like `kill -9`: the connections close. */
+  /** Simulates `kill -9` on `servers`: their connections close and their heartbeats stop. */
   kill(servers: readonly Server[]): void {
     for (const server of servers) server.attachment.close('peerClosed');
     this.stopHeartbeats(servers);
@@ -112,7 +118,10 @@ class Fleet {
     this.configure({ fields });
   }
 
-  /** The ids of the instances in state UP, with a question mark after each suspect. */
+  /**
+   * Returns the concatenated IDs of the instances in state UP, with a question mark after each
+   * suspect (timed-out but still listed).
+   */
   list(service = 'web'): string {
     return this.nodes(servicePath(service))
       .map((node) => ({ id: lastPathSegment(node.path), instance: decodeInstance(node)! }))
@@ -121,7 +130,7 @@ class Fleet {
       .join('');
   }
 
-  /** The sizes of the lists that were sampled since the last call. */
+  /** Returns the distinct sizes of the instance lists sampled since the last call. */
   takeSizes(): number[] {
     const sizes = new Set([...this.lists].map((list) => list.replaceAll('?', '').length));
     this.lists.clear();

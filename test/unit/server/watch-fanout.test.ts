@@ -1,6 +1,7 @@
 /**
- * Goal: watch fan-out never blocks the event loop for long, however many watchers there are. Ticks
- * and heartbeats run between slices, and every watcher receives every event in order.
+ * Checks that watch fan-out never blocks the event loop for long, however many watchers there are.
+ * Delivery is split into short time slices so that timers and heartbeats can run, and every watcher
+ * still receives every event in order.
  */
 import { expect, test } from 'vitest';
 import { ConnectionFlusher } from '../../../src/server/clients/clients.js';

@@ -226,7 +226,7 @@ describe("replacing the member's state", () => {
   });
 });
 
-// ---- Multi-page snapshots ----
+// The tests below cover watch snapshots that are too large for one message and are sent in pages.
 
 describe('a large snapshot', () => {
   const count = 3_500;

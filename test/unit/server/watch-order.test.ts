@@ -232,7 +232,8 @@ describe('event history compaction', () => {
     const received = reader.client.deliveries
       .filter(({ type }) => type !== 'bookmark')
       .map(formatDelivery);
-    // The first event was pushed before the hub noticed that the send buffer was full.
+    // The first event was queued before the full send buffer was detected. The later events for /a
+    // were compacted, so that watch must end with a resync snapshot.
     expect(received.at(-1)).toBe('marked complete [/a/1 /a/2 /a/3]');
     expect(received.filter((text) => text.startsWith('marked'))).toHaveLength(1);
     expect(received.filter((text) => text.startsWith('created /b'))).toHaveLength(4);

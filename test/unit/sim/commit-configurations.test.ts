@@ -1,4 +1,7 @@
-/** The majority check (C1) for a follower that has not received its leader's latest configuration. */
+/**
+ * Tests the simulator's check that a committed entry is on a majority of disks (C1), for a follower
+ * that has not received its leader's latest configuration.
+ */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import {
@@ -17,7 +20,10 @@ interface Scenario {
   readonly leaderTerm?: number;
 }
 
-/** What the checker reports when c commits an entry of term 1 that is on the disks of a and c. */
+/**
+ * Returns the checker's violation text when follower c commits an entry of term 1 that is on the
+ * disks of members a and c.
+ */
 function check({ before, after, leaderTerm = 1 }: Scenario): string {
   const setting = new CheckerFixture();
   const logs = new Map(['a', 'b', 'c', 'd', 'e'].map((name) => [name, setting.log(name)]));

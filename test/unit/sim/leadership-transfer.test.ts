@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 import { DamagedCluster } from '../../sim/damage.js';
 
 /**
- * Time allowed for the transfer. It is far less than a failed transfer followed by an election
- * would take.
+ * Maximum time allowed for the leadership transfer. It is far less than a failed transfer followed
+ * by an election would take.
  */
 const TRANSFER_MS_MAX = 200;
 

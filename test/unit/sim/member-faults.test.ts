@@ -1,7 +1,6 @@
 /**
- * Tests that a membership change that fails halfway does no harm: it takes effect on all members or
- * on none. Runs rows of the fault table in virtual time, injecting each fault at the critical
- * moment.
+ * Tests that a membership change that fails halfway takes effect on all members or on none. Runs
+ * the fault scenarios H1, H2 and H18 in virtual time, injecting each fault at the critical moment.
  */
 import { expect, test } from 'vitest';
 import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';

@@ -1,7 +1,7 @@
 /**
- * Tests the ground truth against which client histories are checked: it is the result of applying
- * the committed log, and it detects a state machine that violates its own invariants. Uses a
- * hand-written log.
+ * Tests the simulator's ground truth, the reference state obtained by applying the committed log,
+ * against which client histories are checked. It must also detect a state machine that violates its
+ * own invariants. Uses a hand-written log.
  */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';

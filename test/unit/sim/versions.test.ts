@@ -74,8 +74,8 @@ async function waitForVersionFailure(cluster: DamagedCluster, old: SimMember): P
 }
 
 /**
- * Asserts that the others commit writes without the stopped member, and that it catches up
- * completely once it runs the newer build.
+ * Asserts that the remaining members commit writes while the outdated member is stopped, and that
+ * it catches up completely once it runs the newer build.
  */
 async function expectRecoversAfterUpgrade(cluster: DamagedCluster, old: SimMember): Promise<void> {
   await cluster.write(20);

@@ -21,7 +21,10 @@ import {
 const ANN = 'digest:ann:hash';
 const ann = (permissions: number): AclEntry => ({ scheme: 'digest', id: 'ann:hash', permissions });
 
-/** Creates a node /p on which Ann has exactly these permissions. Its parent is open to everyone. */
+/**
+ * Creates a node /p on which the user Ann has exactly `permissions`. Its parent is open to
+ * everyone.
+ */
 function withPermissions(permissions: number): Driver {
   const driver = new Driver();
   driver.execute(create('/p'));

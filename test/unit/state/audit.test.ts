@@ -45,7 +45,8 @@ it("the audit log retains other actors' entries and access changes while one tok
   log.record('bob as token:web', 'access', 5);
   log.record('ann as cert:ann', 'memberRemove', 3);
   log.record('ann as cert:ann', 'drain', 40);
-  // The actor can choose any display name, so eviction must go by its token.
+  // A client can choose any display name, so the audit log must attribute entries to its token when
+  // it evicts.
   for (let i = 0; i < 12_000; i++)
     log.record(`name ${i} as token:web`, i % 2 ? 'drain' : 'undrain');
   expect(log.log.size).toBe(AUDIT_ENTRIES_MAX);

@@ -68,13 +68,13 @@ class RowStoreFake {
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const NO_LIMITS = { limit: 1e6, bytesMax: 1e9 };
 /**
- * Applies the steps and returns results that can be compared across trees. ACL ids are local to
+ * Applies the steps and returns results that can be compared across trees. ACL IDs are local to
  * each tree, so they are replaced with the ACLs themselves.
  */
 const applySteps = (driver: Driver, steps: readonly Step[]) =>
   steps.map(({ body, asking }) => {
-    // Departed instances carry node records with tree-specific storage offsets, so only their paths
-    // are compared.
+    // Compare removed instances by path and cause only, because their node records contain storage
+    // offsets that differ between trees.
     const { events, departures = [], ...result } = driver.apply(body, asking);
     const comparableEvents = events.map((event) => {
       const { aclId, ...rest } = eventWith(event);

@@ -1,6 +1,6 @@
 /**
- * Tests instance id claims in the catalog: which session may claim an id, which one keeps it, and
- * the effect of operator overrides.
+ * Tests ownership of instance IDs in the catalog: which session may register an ID, which one keeps
+ * it in a conflict, and the effect of operator overrides (drains and blocks).
  */
 import { describe, expect, it } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';

@@ -1,6 +1,6 @@
 /**
- * Tests departure records: every way in which an instance can leave is recorded with its reason, up
- * to the retention limits.
+ * Tests departure records (when and why an instance was deregistered): every way in which an
+ * instance can leave is recorded with its reason, up to the retention limits.
  */
 import { describe, expect, it } from 'vitest';
 import type { Departure } from '../../../src/model/audit-records.js';

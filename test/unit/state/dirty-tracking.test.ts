@@ -1,4 +1,7 @@
-/** Tests that the dirty tracker keeps no reference to rows once a checkpoint has taken them. */
+/**
+ * Tests that the tracker of changed state rows keeps no reference to a row once a checkpoint has
+ * saved it.
+ */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';

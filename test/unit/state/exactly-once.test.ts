@@ -1,6 +1,7 @@
 /**
- * Tests ordering and exactly-once application: by origin number for requests that members forward,
- * and by session sequence number for requests that clients retry.
+ * Tests that requests are applied in order and exactly once. Requests that members forward are
+ * deduplicated by a per-member request number, and requests that clients retry by the session's
+ * sequence number.
  */
 import { describe, expect, it } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';

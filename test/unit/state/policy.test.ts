@@ -385,8 +385,8 @@ it("the service role can deregister its own instance, but not another session's 
   claim('mine', ownSession);
   claim('theirs', otherSession);
   claim('static', ownSession, true);
-  // Any client that may read the catalog can read an instance's incarnation, so knowing it proves
-  // nothing.
+  // Any client that may read the catalog can read an instance's incarnation (the revision of its
+  // registration), so knowing it does not prove ownership.
   const incarnationOf = (id: string) => driver.tree.get(`/services/web/${id}`)!.stat.incarnation;
   const { data } = register('web', 'theirs');
   const update = { kind: 'updateInstance', service: 'web', id: 'theirs', data } as const;

@@ -1,7 +1,7 @@
 /**
- * Tests the state after a restore from backup: no client keeps its session or locks, but callers
- * still find all instances. Servers reclaim their registrations, and an instance that does not come
- * back departs with the reason "restored".
+ * Tests the state after a restore from backup: no client keeps its session or locks, but all
+ * instances can still be discovered. Servers reclaim their registrations, and an instance that does
+ * not come back is deregistered with the reason "restored".
  */
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';

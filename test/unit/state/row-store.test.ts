@@ -1,6 +1,6 @@
 /**
- * Tests the row store, which packs values into slabs: each value keeps its bytes, and deleted rows
- * do not cause mostly empty slabs to be retained.
+ * Tests the row store, which packs node values into shared buffers (slabs): each value keeps its
+ * bytes, and deleted rows do not keep mostly empty slabs in memory.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -16,8 +16,8 @@ function filled(length: number, seed: number): Uint8Array {
 const bytesEqual = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0;
 
 /**
- * Returns the bytes of the slabs that the row holders keep reachable, and the bytes that their rows
- * actually need.
+ * Returns the total size of the slabs (shared buffers) that the given row owners keep reachable,
+ * and the bytes that their rows actually need.
  */
 function measureMemory(holders: Iterable<FakeRowHolder>): { retained: number; needed: number } {
   const slabs = new Set<Slab>();

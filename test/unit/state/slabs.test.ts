@@ -1,6 +1,6 @@
 /**
- * Tests slabs while values are added, changed and removed: each value keeps its bytes, and each
- * slab counts its live bytes correctly.
+ * Tests slabs, the shared buffers that hold node values, while values are added, changed and
+ * removed: each value keeps its bytes, and each slab counts its live bytes correctly.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';

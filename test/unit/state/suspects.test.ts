@@ -1,4 +1,7 @@
-/** Tests suspects in the state machine: which commands create, list, unlist and remove them. */
+/**
+ * Tests which state machine commands create, list, unlist and remove suspects (timed-out instances
+ * that may still be alive).
+ */
 import { describe, expect, it } from 'vitest';
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { Row } from '../../../src/codec/row.js';
@@ -195,7 +198,8 @@ it('a listed suspect does not keep its namespace from being removed', () => {
   } as const;
   expect(driver.executeForCode(removal)).toBe('done');
   expect(reloadFromCheckpoint(driver.tree).digest()).toBe(driver.tree.digest());
-  // The leader ends the empty placeholder session.
+  // Expire the now empty placeholder session, which held the timed-out instance, as the leader
+  // would.
   for (const { session } of [...driver.tree.placeholderSessions()]) expire(driver, session, 'none');
   driver.tree.checkTree();
   expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);

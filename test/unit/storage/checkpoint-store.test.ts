@@ -26,8 +26,8 @@ function createDigest(): RowDigest {
 }
 
 /**
- * Creates a disk and state databases that stop completing operations after a given total number, to
- * simulate a crash at that point.
+ * Creates an in-memory disk and state databases that hang after a set number of I/O operations (see
+ * `stopAfter`), to simulate a crash at that point.
  */
 function createCrashableMachine() {
   let remainingOperations = Number.POSITIVE_INFINITY;

@@ -1,6 +1,6 @@
 /**
  * Tests how log recovery tells a torn write from corruption: data that was never acknowledged is
- * truncated, and any other damage fences the member.
+ * truncated, and any other damage is reported so that the member stops serving.
  */
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';

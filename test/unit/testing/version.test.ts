@@ -1,6 +1,6 @@
 /**
- * Tests that a test cluster can use every feature of its build. Starts one in-memory member whose
- * build supports one more cluster version.
+ * Tests that a test cluster can use every feature of its build. Starts one in-memory member that is
+ * configured to support the next cluster version.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';

@@ -1,6 +1,6 @@
 /**
- * Tests the simulator's in-memory network under faults, in virtual time: the same seed gives the
- * same result, and each fault behaves as its name says.
+ * Tests the simulator's in-memory network in virtual time: the same seed gives the same result, and
+ * delay, loss, duplication, reordering and partitions each work as configured.
  */
 
 import { describe, expect, it } from 'vitest';

@@ -126,8 +126,8 @@ function createOverloadError(perSecond: number, { result, cost }: Measurement): 
 const STEP_FACTOR = 1.25;
 
 /**
- * Increases the rate until the cluster cannot sustain it. A rate is sustained if nearly all
- * requests succeed within one second. The last sustained rate is reported as the knee.
+ * Increases the request rate until the cluster cannot sustain it, and reports the last sustained
+ * rate. A rate is sustained if nearly all requests succeed within one second.
  */
 async function runLoadTest(measure: Measure, { rate, every, output }: BenchFlags): Promise<void> {
   await measure(rate, WARM_UP_MS);

@@ -18,7 +18,7 @@ import type { OperationName, Scenario } from './scenario.js';
 
 export interface FleetConfig {
   readonly endpoints: readonly string[];
-  /** Prefix of all service names and node paths that the fleet creates. */
+  /** Prefix of all service names and node paths that the benchmark creates. */
   readonly prefix: string;
   readonly scenario: Scenario;
 }
@@ -30,7 +30,8 @@ interface Server {
 
 const NODES_MAX = 100;
 /**
- * Maximum total data in the fleet's nodes. The benchmark measures requests, not storage capacity.
+ * Maximum total size of the nodes that the benchmark creates. It is small because the benchmark
+ * measures requests, not storage capacity.
  */
 const BYTES_MAX = 10 * 1024 * 1024;
 /** Number of servers started concurrently, to avoid a connection storm at startup. */
@@ -40,14 +41,17 @@ const START_CONCURRENCY = 20;
  * quickly.
  */
 const GRACE_MS = 250;
-/** Timeout for a subscriber to be notified of a crash. Far above any latency worth reporting. */
+/**
+ * How long the benchmark waits for a subscriber to be notified of a simulated crash. It is far
+ * above any expected latency.
+ */
 const CRASH_MS_MAX = 10_000;
 const LABEL = 'rollcall bench';
 
 export class Fleet {
   readonly #operations: Readonly<Record<OperationName, () => Promise<unknown>>>;
   readonly #inFlight = new Set<Promise<unknown>>();
-  /** Aborted when the fleet closes. */
+  /** Aborted when the simulated servers are shut down. */
   readonly #closeController = new AbortController();
   readonly #config: FleetConfig;
   readonly #servers: Server[] = [];
@@ -119,8 +123,9 @@ export class Fleet {
     await Promise.all(others.map(({ client }) => client.close()));
     if (last === undefined) return;
     await last.registration.close();
-    // Delete the services too. After many simultaneous crashes, self-preservation retains the
-    // instances and reinstates removed ones, unless their service has been deleted.
+    // Delete the services too. After many simultaneous crashes, the cluster keeps listing the
+    // crashed instances as possibly alive (self-preservation), unless their service has been
+    // deleted.
     const paths = [this.#parentPath, ...this.#services.map(servicePath)];
     await Promise.allSettled(paths.map((path) => last.client.delete(path, { recursive: true })));
     await last.client.close();
@@ -175,8 +180,8 @@ export class Fleet {
   }
 
   /**
-   * Starts a server and closes it once it has registered. A real server would keep running, but the
-   * fleet must not grow.
+   * Simulates a server start: starts a server, and closes it once it has registered, so that the
+   * number of simulated servers stays constant.
    */
   async #boot(): Promise<void> {
     const { client } = await this.#startServer();

@@ -9,8 +9,8 @@ import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { UsageError } from '../../errors.js';
 
 /**
- * The benchmark operations. Each is timed from its scheduled start until the end point in its
- * description.
+ * The operations that a benchmark can run, with their help texts. Each text says where the latency
+ * measurement of the operation ends.
  */
 export const OPERATIONS = {
   get: 'linearizable read of a node',
@@ -39,8 +39,8 @@ export interface Scenario {
 }
 
 /**
- * Models a busy day: mostly lookups, some server starts, a rolling deployment and an occasional
- * crash.
+ * The default benchmark scenario, which models a busy cluster: mostly lookups, some server starts,
+ * a rolling deployment and an occasional crash.
  */
 export const DEFAULT_SCENARIO: Scenario = {
   services: 10,

@@ -57,8 +57,8 @@ export async function issueMember(name: string | undefined, flags: MemberFlags):
   const identity = { cluster: authority.cluster, member };
   const paths = certificatePaths(flags.dir, member);
   const { host: extraHosts = [], renew, days } = flags;
-  // Check the existing certificate even if --host replaces its names, so that a renewal cannot
-  // overwrite another one, such as the CA in the same directory.
+  // Check the identity in the existing certificate even if --host is given, so that a renewal
+  // cannot overwrite an unrelated certificate, such as the CA's in the same directory.
   const names = renew && (await readSansForRenewal(paths, memberUri(identity)));
   const defaultHosts = names
     ? names.flatMap((name) => SAN_HOST_PATTERN.exec(name)?.[1] ?? [])
@@ -161,11 +161,7 @@ const CERTIFICATE_MODE = 0o644;
 const PERMISSION_BITS = 0o777;
 const WORLD_PERMISSION_BITS = 0o007;
 
-/**
- * Returns the paths of a certificate and its key: NAME.crt and NAME.key in one directory. New keys
- * are readable only by their owner. Only a renewal overwrites files, and it does so atomically
- * because members may be watching them.
- */
+/** Returns the paths of a certificate and its key: NAME.crt and NAME.key in `dir`. */
 function certificatePaths(dir: string, name: string): CertKeyPair {
   return { cert: join(dir, `${name}.crt`), key: join(dir, `${name}.key`) };
 }
@@ -187,6 +183,10 @@ async function writeExclusive(path: string, text: string, mode: number): Promise
   });
 }
 
+/**
+ * Replaces a certificate and its key on renewal. Each file is replaced atomically, because members
+ * may be watching it.
+ */
 async function replacePair(paths: CertKeyPair, pair: CertKeyPair): Promise<void> {
   const modes = { cert: await readFileMode(paths.cert), key: await readFileMode(paths.key) };
   // Preserve group access to the key, which a member may rely on, but never make it world-readable.

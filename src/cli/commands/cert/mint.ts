@@ -86,8 +86,9 @@ export function mintMember(
 }
 
 /**
- * Like `mintMember`, but for client authentication only. It must not be usable by a server, because
- * some TLS clients treat the common name as a host name.
+ * Issues a client certificate that expires no later than its CA. It is valid for client
+ * authentication only, because some TLS clients would accept its common name as a server's host
+ * name.
  */
 export function mintClient(
   authority: CertKeyPair,

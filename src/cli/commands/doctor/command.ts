@@ -77,8 +77,8 @@ function toJsonReport(diagnostics: ClusterDiagnostics, findings: readonly Findin
 }
 
 /**
- * Timeout of a diagnose request. A member's self-check takes at most two seconds, and a forwarding
- * member allows it half of this timeout.
+ * Timeout for requesting a member's diagnostics. The self-check takes at most two seconds, and a
+ * member that forwards the request waits for only half of this timeout.
  */
 const DIAGNOSE_TIMEOUT_MS = 5_000;
 

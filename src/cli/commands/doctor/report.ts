@@ -47,8 +47,8 @@ const WAS_CHECKED: Readonly<Record<Check, (row: DiagnosedMember) => boolean>> = 
   quorum: () => true,
   members: () => true,
   services: () => true,
-  // A failed probe of a member that is down is not a finding, but the check must not count as
-  // passed.
+  // The ports check passes only if every probe succeeded. A failed probe of a member that is down
+  // is not reported as a problem, but is not a pass either.
   ports: ({ diagnostics }) => diagnostics?.peerProbes.every(({ error }) => error === '') === true,
   disk: ({ diagnostics }) => diagnostics !== undefined,
   files: ({ diagnostics }) => diagnostics !== undefined,
@@ -132,7 +132,8 @@ const CLUSTER_CHECKS = [
 function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
   return members.flatMap((row): Finding[] => {
     const issue = findIssue(row, status);
-    // Without a quorum there is no leader to follow, so do not report reachable members for that.
+    // Without a quorum there is no leader, so do not report a reachable member for not following
+    // one.
     const isOnlyLeaderless = row.view !== undefined && !status.hasQuorum;
     if (issue === undefined || isOnlyLeaderless) return [];
     const level = isFollowingLeader(row, status) ? 'warning' : 'broken';
@@ -324,12 +325,13 @@ export interface ClusterDiagnostics {
 }
 
 /**
- * Usage of file descriptors or memory at which to report, leaving time to act before they run out.
+ * Percentage of the file descriptor or memory limit at which `rollcall doctor` reports a problem,
+ * early enough to act.
  */
 const FULL_PERCENT = 80;
 /**
- * Median disk write latency that counts as slow, because every write waits for the disk. Server
- * disks take 1 ms or less.
+ * Median disk write latency from which `rollcall doctor` reports a slow disk. Server disks take 1
+ * ms or less.
  */
 const WRITE_SLOW_MS = 10;
 /** Disk write latency that counts as a stall: long enough for two elections to start. */

@@ -12,7 +12,10 @@ import { CatalogReplica, type MirrorSource, type SourceListReader } from './sour
  */
 const STALE_MS_MAX = 5_000;
 
-/** Copies a suspect as DOWN. A registration has no suspect flag, so UP would mean healthy. */
+/**
+ * Returns the spec to mirror for an instance. A suspect (timed out, but possibly alive) is copied
+ * as DOWN, because a registration cannot be marked as suspect.
+ */
 const toMirroredSpec = memoizeWeak(
   (instance: Instance): InstanceSpec =>
     getDisplayState(instance) === 'SUSPECT' ? { ...instance, state: 'DOWN' } : instance,
@@ -20,7 +23,10 @@ const toMirroredSpec = memoizeWeak(
 
 export class ClusterSource implements MirrorSource {
   readonly name: string;
-  /** No grace period: the source cluster has already applied its own. */
+  /**
+   * Instances that leave the source cluster are removed at once, because that cluster has already
+   * applied its own grace period.
+   */
   readonly graceMs = 0;
   readonly #endpoints: readonly string[];
 
@@ -45,8 +51,9 @@ export class ClusterSource implements MirrorSource {
       for await (const event of watch) {
         clearTimeout(staleTimer);
         if (event.type === 'stale') staleTimer = setTimeout(() => void watch.close(), STALE_MS_MAX);
-        // Restart after a resync. The new snapshot may lack servers that are about to re-register,
-        // and a restart gives them the longer grace period.
+        // A second snapshot means that the watch missed events. End the watch, so that the mirror
+        // restarts it and gives missing instances the longer grace period, since they may be about
+        // to re-register.
         if (event.type === 'snapshot' && hasSnapshot) return;
         hasSnapshot ||= event.type === 'snapshot';
         if (nodes.applyEvent(event)) yield readList;

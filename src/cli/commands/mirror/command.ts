@@ -44,8 +44,8 @@ export function addMirror(program: Command): void {
       const { runMirror } = await import('./mirror.js');
       const source = await createSource();
       await withClient(command, async (client) => {
-        // Exit without closing the client: closing would deregister the copies, which the next
-        // mirror should take over.
+        // Exit without closing the client. Closing would deregister the mirrored instances, which
+        // the next mirror process should take over.
         process.exit(await runMirror(client, source, flags.as));
       });
     })

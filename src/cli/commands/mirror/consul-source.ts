@@ -1,6 +1,6 @@
 /**
- * Mirror source that reads a running Consul. Two blocking queries wait for changes, one to services
- * and one to checks. After a change all instances are read again, and unchanged specs are reused.
+ * Mirror source that reads the instances of a running Consul. Two blocking queries (long polls)
+ * wait for changes to services and to health checks; after a change, all instances are read again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { applySpecDefaults } from '../../../catalog/spec.js';
@@ -170,7 +170,8 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): I
     tags: Service.Tags ?? [],
     meta: Object.keys(meta),
   };
-  // Rollcall's own Consul API reports a served suspect as passing, with this note.
+  // Treat suspects (timed-out instances) as DOWN too. Rollcall's Consul-compatible API reports them
+  // as passing, with the note "suspect".
   const isDown = (Checks ?? []).some(
     ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
   );

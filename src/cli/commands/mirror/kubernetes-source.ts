@@ -46,7 +46,10 @@ interface SliceList {
 
 export class KubernetesSource implements MirrorSource {
   readonly name: string;
-  /** When Kubernetes redistributes pods among slices, some pods are in no slice for up to 13 ms. */
+  /**
+   * How long a pod may be missing before it is deregistered. When Kubernetes moves pods between
+   * EndpointSlices, some are in none for up to 13 ms.
+   */
   readonly graceMs = 1_000;
   readonly #endpoint: string;
   readonly #namespace: string;

@@ -51,8 +51,8 @@ const RETRY_MS = 1_000;
  */
 const RETRY_MS_MAX = 10_000;
 /**
- * How long a watch must last before the source counts as recovered. A flapping source may serve one
- * request and fail the next.
+ * How long a watch on the mirrored registry must last before that registry counts as recovered. An
+ * unstable registry may serve one request and fail the next.
  */
 const STABLE_AFTER_MS = 5_000;
 /** Reconcile interval when nothing changes, so that rejected registrations are retried. */
@@ -88,12 +88,15 @@ export class Mirror {
     this.#reporter = new MirrorReporter(source.name, tag);
   }
 
-  /** Number of copies that this process has registered, as far as it knows. */
+  /** Number of mirrored instances that this process has registered. */
   get size(): number {
     return this.#copies.specs().size;
   }
 
-  /** Mirrors until `signal` aborts. The copies stay registered afterwards. */
+  /**
+   * Mirrors the source registry until `signal` aborts. The mirrored instances stay registered
+   * afterwards.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const stop = new AbortController();
     const runSignal = AbortSignal.any([signal, stop.signal]);
@@ -129,8 +132,8 @@ export class Mirror {
             this.#reporter.reportReachable();
             failures = 0;
           }, STABLE_AFTER_MS);
-          // If an unprocessed first update is overwritten, its replacement still counts as the
-          // first.
+          // Keep the "first update since connecting" flag if this update replaces a first update
+          // that was not processed yet.
           isFirst ||= this.#pendingUpdate?.isFirst === true;
           this.#pendingUpdate = { read, isFirst, abortAttempt };
           isFirst = false;
@@ -207,8 +210,8 @@ export class Mirror {
   }
 
   /**
-   * Returns the copies left by a previous mirror, plus this process's own, which may be about to
-   * re-register.
+   * Returns the mirrored instances that already exist: those left in the catalog by a previous
+   * mirror process, and those registered by this one.
    */
   #existingCopies(): ReadonlyMap<string, InstanceSpec> {
     const instances = [...(this.#catalog?.instances ?? [])];
@@ -221,13 +224,13 @@ export class Mirror {
 const REPORTED_ERRORS_MAX = 20;
 
 interface ReconcileStats {
-  /** Number of registered copies. */
+  /** Number of mirrored instances that are currently registered. */
   readonly size: number;
   /** Number of source instances that now register themselves directly. */
   readonly moved: number;
   /**
-   * Number of instances missing from the source that are retained because the loss may be a source
-   * failure.
+   * Number of instances that disappeared from the mirrored registry but stay registered for now,
+   * because the registry itself may have failed.
    */
   readonly retained: number;
   /** Whether this pass processed a new update from the source. */
@@ -470,9 +473,9 @@ interface ApplyResult {
 }
 
 /**
- * The registrations of this process's copies, all in one session. The session outlives the process,
- * so that the next mirror can take them over in place. External decisions about a copy are
- * respected, such as an operator's removal or another mirror's takeover.
+ * Manages the registrations of the instances that this process mirrors. They share one session,
+ * which outlives the process so that the next mirror process can take them over. An instance that
+ * an operator removes or another mirror takes over is left alone.
  */
 class CopyRegistrations {
   readonly #client: Client;

@@ -19,7 +19,10 @@ export interface MirrorState {
   readonly tag: string;
   /** All instances of the cluster, by path. May be slightly stale. */
   readonly catalog: ReadonlyMap<string, Instance>;
-  /** The copies that this process has registered, as last submitted. */
+  /**
+   * The mirrored instances that this process has registered, by path, with their last submitted
+   * specs.
+   */
   readonly ownCopies: ReadonlyMap<string, InstanceSpec>;
 }
 
@@ -30,10 +33,10 @@ export interface PlannedClaim {
 }
 
 export interface ReconcilePlan {
-  /** Copies to register, by path. */
+  /** The mirrored instances to register, by catalog path. */
   readonly claims: ReadonlyMap<string, PlannedClaim>;
   readonly changes: ReadonlyMap<string, InstanceSpec>;
-  /** Paths of this process's copies to deregister. */
+  /** Catalog paths of the instances that this process mirrored and must now deregister. */
   readonly leaves: readonly string[];
   /** Copies left by a previous mirror that must be removed. */
   readonly removals: readonly Instance[];
@@ -42,7 +45,10 @@ export interface ReconcilePlan {
    * address and port.
    */
   readonly selfRegistered: number;
-  /** Paths that cannot be claimed because another instance uses them. */
+  /**
+   * Catalog paths at which a mirrored instance cannot be registered, because another instance uses
+   * them.
+   */
   readonly conflicts: readonly string[];
 }
 

@@ -25,7 +25,10 @@ export type SourceListReader = () => SourceList;
 export interface MirrorSource {
   /** URL of the registry for display, without credentials. */
   readonly name: string;
-  /** How long an instance may be missing from the list before it counts as departed. */
+  /**
+   * How long an instance may be missing from the source registry before its mirrored copy is
+   * deregistered.
+   */
   readonly graceMs: number;
   /**
    * Yields once the complete list is known, and after every change. Throws if the registry is

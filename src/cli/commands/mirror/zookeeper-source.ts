@@ -27,8 +27,8 @@ import {
 export class ZooKeeperSource implements MirrorSource {
   readonly name: string;
   /**
-   * A grace period is needed because Curator clients delete and recreate their nodes after every
-   * reconnect.
+   * How long a missing instance stays registered. Curator clients delete and recreate their
+   * ZooKeeper nodes after every reconnect.
    */
   readonly graceMs = SESSION_GRACE_MS_DEFAULT;
   readonly #location: ZooKeeperUrl;
@@ -196,10 +196,7 @@ class ServiceNodes {
   }
 }
 
-/**
- * The child of a Dubbo service node that contains its servers. `DUBBO_NODES` lists all children of
- * such a node.
- */
+/** Name of the ZooKeeper node, below a Dubbo service's node, that lists the service's servers. */
 const DUBBO_PROVIDERS = 'providers';
 const DUBBO_NODES = new Set([DUBBO_PROVIDERS, 'consumers', 'configurators', 'routers']);
 /**

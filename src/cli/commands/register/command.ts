@@ -293,10 +293,10 @@ async function runAndRegister(
 }
 
 /**
- * Starts the registration and resolves once it succeeds, the cluster is unreachable, or the wait
- * times out. Throws on a prompt rejection. A late rejection aborts the returned signal instead, so
- * that whether COMMAND may run does not depend on cluster load. If the cluster was unreachable
- * first, COMMAND keeps running.
+ * Starts the registration, and resolves once it succeeds, the cluster proves unreachable, or the
+ * wait times out. Throws if the cluster rejects it in that time; a slower rejection of the first
+ * attempt aborts the returned signal instead. If the cluster was unreachable at first, the wrapped
+ * command keeps running.
  */
 async function awaitInitialResponse(registrationLoop: RegistrationLoop): Promise<AbortSignal> {
   const rejection = new AbortController();
@@ -307,8 +307,8 @@ async function awaitInitialResponse(registrationLoop: RegistrationLoop): Promise
 }
 
 /**
- * Marks the instance as DRAINING, then waits as long as the members report that polling callers
- * need to notice it.
+ * Marks the instance as DRAINING, then waits for the delay that the cluster specifies, so that
+ * clients that poll the catalog notice before the server stops.
  */
 async function drain(registrationLoop: RegistrationLoop): Promise<void> {
   const registration = await withTimeout(systemTime, DRAIN_MS_MAX, registrationLoop.drain());
@@ -474,8 +474,8 @@ async function warnIfSlowToListen(
 }
 
 /**
- * Warns that the server listens on `listeningHost` but not on its registered address. Only a local
- * registered address is conclusive: if it refuses this process, it refuses callers too.
+ * Warns that the server listens on `listeningHost` but not on its registered address. It warns only
+ * if the registered address belongs to this machine, since a remote one may be behind NAT.
  */
 function warnIfUnreachable(registration: Registration, listeningHost: string): void {
   const { address } = registration.instance;

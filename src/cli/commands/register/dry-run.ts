@@ -1,7 +1,7 @@
 /**
- * `rollcall register --dry-run`: shows the instance that would be registered, the current holder of
- * its ID, and whether the cluster would accept it. The result is only a snapshot; another client
- * may register first.
+ * `rollcall register --dry-run`: shows the instance that would be registered, any instance that
+ * already uses its ID, and whether the cluster would accept it. Nothing is reserved, so another
+ * client may still register first.
  */
 
 import type { Client, RegistrationPreview, SessionSummary } from '../../../client/index.js';

@@ -114,8 +114,8 @@ async function* watchInstances(
     for (const warning of warnings)
       if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
     reported = new Set(warnings);
-    // Suggest similar names only for an empty snapshot. A service that has had instances is not a
-    // typo.
+    // Suggest similar service names only if the initial instance list is empty. If the service has
+    // had instances, its name is not a typo.
     if (instances.length === 0 && event.type === 'snapshot')
       await warnIfUnknownService(client, service);
     serviceData.instances.set(service, instances);

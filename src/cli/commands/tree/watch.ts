@@ -75,8 +75,8 @@ interface TypedLine {
 }
 
 /**
- * Returns a stateful formatter for watch events. It prints a `live` event only if the watch was
- * stale before.
+ * Returns a function that formats watch events as text lines. It reports that the watch is up to
+ * date (`live`) only after it had been stale.
  */
 export function createTreeEventFormatter(
   path: string,

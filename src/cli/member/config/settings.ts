@@ -526,8 +526,8 @@ export function validateReachability(
 }
 
 /**
- * Detects a member whose IP address changed while only one of `listen` and `initial-members` was
- * updated.
+ * Returns a warning if the member listens on a different IP address than `initial-members` lists
+ * for it, as happens when its address changes and only one of the settings is updated.
  */
 function validateListenHost(
   { name, peerAddress }: InitialMember,

@@ -1,6 +1,7 @@
 /**
- * Detects the address to register for a server, based on how this host reaches the cluster. It
- * considers all members, because a member on the same host says nothing about where clients are.
+ * Detects the address to register for a server, based on the routes from this host to the cluster's
+ * members. If the connected member runs on this host, its route is only loopback, so the other
+ * members are considered too.
  */
 
 import type { Cancel, Time } from '../../../lib/environment.js';
@@ -96,7 +97,7 @@ export interface NetworkTopology {
 
 export interface AddressChoice {
   readonly address: string;
-  /** Why the address was chosen, phrased to follow "because". */
+  /** Human-readable reason why the address was chosen, such as "the server listens on it". */
   readonly reason: string;
   /** True if no route to a member confirms this address. */
   readonly isGuess?: boolean;
@@ -199,10 +200,10 @@ const REDETECT_INTERVAL_MS = 60_000;
 const DETECT_TIMEOUT_MS = 2_000;
 
 /**
- * The auto-detected address of one registration. It is kept while the host has it. It is detected
- * again if the host loses it (DHCP, VPN, restored image), or if it is a guess or a loopback address
- * and the cluster may have grown beyond this host. This is checked on every reconnect and every few
- * seconds.
+ * Keeps a registration's auto-detected address up to date. The address is detected again if the
+ * host loses it (DHCP, VPN, restored image). A guessed or loopback address is also rechecked,
+ * because the cluster may have gained members on other hosts. Checks run on every reconnect and
+ * every few seconds.
  */
 export class DetectedAddress {
   readonly #deps: DetectedAddressDeps;

@@ -1,7 +1,7 @@
 /**
- * The `rollcall` load-balancing policy for grpc-js. It keeps a connection to each instance that the
- * view calls, and lets the view's load balancer pick among the connected ones. A list change does
- * not affect the connections of remaining instances.
+ * The `rollcall` load-balancing policy for grpc-js. It keeps a connection to each instance that
+ * this client may call, and lets the SDK's load balancer pick among the connected ones. A list
+ * change does not affect the connections of remaining instances.
  *
  * If a service has no instances, calls fail with a clear message. The built-in policies would queue
  * calls on an empty list, or keep the old addresses on a resolver error.
@@ -43,7 +43,8 @@ class RollcallPolicyConfig implements experimental.TypedLoadBalancingConfig {
 interface InstanceLeaf extends Leaf {
   readonly claim: string;
   /**
-   * Set while the instance is unreachable, so that another instance takes its slot in the subset.
+   * Handle from `Discovery.avoid`, set while the instance is unreachable so that another instance
+   * replaces it in the subset that this client calls.
    */
   avoidHandle?: Disposable | undefined;
   exitIdle(): void;
@@ -70,8 +71,8 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   #picker: RollcallPicker | undefined;
   #lastError = '';
   /**
-   * True while several leaves are being updated, so that the channel's state is published only
-   * once.
+   * True while several per-instance connections (leaves) are being updated, so that the channel's
+   * state is published only once.
    */
   #isUpdating = false;
 
@@ -81,8 +82,8 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
     this.#leafHelper = grpc.experimental.createChildChannelControlHelper(channel, {
       createSubchannel: (address, options) => {
         const subchannel = channel.createSubchannel(address, options);
-        // A newly registered instance is up, so skip any backoff left from failures of its
-        // predecessor at this address.
+        // A newly registered instance is presumably up, so reset any reconnect backoff left from an
+        // earlier server at the same address.
         subchannel.getRealSubchannel().resetBackoff();
         return withOnDemandDialing(grpc, subchannel);
       },
@@ -134,8 +135,8 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   }
 
   /**
-   * Connects to the instances that the view calls, and repeats until no unreachable instance
-   * occupies a subset slot.
+   * Connects to the instances that this client may call. If it calls only a subset, unreachable
+   * instances are replaced until the subset is stable.
    */
   #reconcile(): void {
     do this.#connect();
@@ -159,8 +160,9 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   }
 
   /**
-   * Returns the endpoints to connect to: all of them or, with subsetting, the subset plus its
-   * unreachable former members.
+   * Returns the endpoints to connect to. Normally that is all of them. If the client calls only a
+   * subset, it is that subset plus the instances dropped from it as unreachable, so that their
+   * recovery is noticed.
    */
   #getDesiredEndpoints(): readonly ServiceEndpoint[] {
     const { endpoints } = this.#lastUpdate!;
@@ -178,8 +180,8 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   }
 
   /**
-   * Makes the view avoid unreachable instances and readmit recovered ones. Returns true if that
-   * changed anything.
+   * Excludes unreachable instances from the client's subset and readmits recovered ones. Returns
+   * true if that changed anything.
    */
   #updateAvoidedInstances(): boolean {
     const { view } = this.#picker!.config;

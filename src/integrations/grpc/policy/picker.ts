@@ -1,5 +1,5 @@
 /**
- * The grpc-js picker, which delegates to the view's load balancing (policy, ejection, circuit
+ * The grpc-js picker, which delegates to the SDK's load balancer (policy, ejection, circuit
  * breakers, zones) and reports each call's result back. Invariant: an unconnected instance is
  * picked only if no other is eligible, and a retry goes to a different instance if there is one.
  */
@@ -15,7 +15,7 @@ import type { GrpcJs } from '../shared-discovery.js';
 type PickArgs = experimental.PickArgs;
 type PickResult = experimental.PickResult;
 
-/** The discovery view and callbacks that a channel uses for load balancing. */
+/** The service's `Discovery` and the callbacks that a gRPC channel uses for load balancing. */
 export interface PickerOptions {
   readonly view: api.Discovery;
   readonly pick: (metadata: Metadata) => api.PickOptions;
@@ -31,7 +31,10 @@ const NO_IDS: readonly string[] = [];
 export class RollcallPicker implements experimental.Picker {
   config: PickerOptions;
   readonly #grpc: GrpcJs;
-  /** The leaves by instance ID. The load balancer mutates this map while the picker is in use. */
+  /**
+   * The child load balancer (leaf) of each instance's connection, by instance ID. The parent load
+   * balancer mutates this map while the picker is in use.
+   */
   readonly #leaves: ReadonlyMap<string, Leaf>;
   readonly #onSubsetChange: () => void;
   readonly #pendingPicks = new PendingPicks();
@@ -40,14 +43,14 @@ export class RollcallPicker implements experimental.Picker {
    * attempt of that call.
    */
   readonly #triedIdsByCall = new WeakMap<object, readonly string[]>();
-  /** The view's instance list at the time the connection states were last scanned. */
+  /** The service's instance list at the time the connection states were last scanned. */
   #instances: readonly api.Instance[] | undefined;
   #subset: readonly api.Instance[] | undefined;
   /** IDs of the instances that are not connected. */
   #disconnectedIds = NO_IDS;
   #connectedCount = 0;
 
-  /** `onSubsetChange` is called when the view's subset has changed. */
+  /** `onSubsetChange` is called when the subset of instances that this client calls has changed. */
   constructor(
     grpc: GrpcJs,
     config: PickerOptions,
@@ -59,7 +62,10 @@ export class RollcallPicker implements experimental.Picker {
     this.#onSubsetChange = deps.onSubsetChange;
   }
 
-  /** Invalidates the cached connection states after a leaf has connected or disconnected. */
+  /**
+   * Invalidates the cached connection states after a connection to an instance was established or
+   * lost.
+   */
   onConnectivityChange(): void {
     this.#instances = undefined;
   }
@@ -79,7 +85,10 @@ export class RollcallPicker implements experimental.Picker {
     }
   }
 
-  /** Picks a connected instance, or returns undefined if the view allows none of them. */
+  /**
+   * Picks a connected instance, or returns undefined if the SDK's load balancer finds none of them
+   * eligible.
+   */
   #acquire(options: api.PickOptions, call: object): api.PickHandle | undefined {
     this.#refreshConnectionStates();
     const triedIds = this.#triedIdsByCall.get(call) ?? NO_IDS;
@@ -89,8 +98,8 @@ export class RollcallPicker implements experimental.Picker {
       const acquire = (attempt: number) =>
         this.config.view.acquire({ ...options, exclude, attempt });
       let pickHandle = acquire(triedIds.length + 1);
-      // A retry prefers healthy instances, even unconnected ones outside the subset. In that case,
-      // pick again as a first attempt.
+      // For a retry, the load balancer prefers healthy instances and may return one that has no
+      // connection. In that case, pick again as if this were the first attempt.
       if (triedIds.length > 0 && !this.#isConnected(this.#leaves.get(pickHandle.instance.id))) {
         pickHandle[Symbol.dispose]();
         pickHandle = acquire(1);
@@ -134,10 +143,10 @@ export class RollcallPicker implements experimental.Picker {
   }
 
   /**
-   * Chooses a leaf when the view offers no connected instance. The view can be ahead of the
-   * channel's list, briefly or until an empty list is confirmed, and any connected instance will do
-   * until then. A call with pick options, or any call during a traffic split, waits for the view's
-   * choice to connect.
+   * Chooses a connection when the SDK's load balancer offers no connected instance, which happens
+   * while its instance list is newer than the channel's. Any connected instance is used meanwhile.
+   * A call with pick options, or during a traffic split, instead waits for the picked instance to
+   * connect.
    */
   #chooseFallbackLeaf(options: api.PickOptions): Leaf {
     const hasNoSplit = parseSplit(this.config.view.settings) === undefined;
@@ -150,8 +159,8 @@ export class RollcallPicker implements experimental.Picker {
   }
 
   /**
-   * Returns a connected leaf whose instance is a routable endpoint or is no longer listed by the
-   * view.
+   * Returns any ready connection, except to an instance that is still registered but must not
+   * receive traffic.
    */
   #findConnectedLeaf(): Leaf | undefined {
     const { instances } = this.config.view;
@@ -216,8 +225,8 @@ export class PendingPicks {
   }
 
   /**
-   * Adds a pick and releases the expired ones. Expiry is lazy, because stale picks only affect
-   * later picks.
+   * Tracks a pick whose call has not started yet, and releases earlier picks that have timed out.
+   * No timer is needed, because a leftover pick only skews the load counts seen by later picks.
    */
   add(pickHandle: api.PickHandle): void {
     const nowMs = this.#nowMs();

@@ -59,7 +59,7 @@ interface NodeAgent {
 
 /**
  * An HTTP Agent that load-balances requests over a service. Destroying it closes its sockets but
- * not its discovery view.
+ * not its `Discovery`.
  */
 export class ServiceAgent extends Agent implements NodeAgent {
   /**
@@ -249,8 +249,9 @@ function getRedirectHostKey(location: string): string | undefined {
 }
 
 /**
- * Reports the result of a `node:http` request to its pick, exactly once. The listeners do not
- * change behavior: an unhandled response is still drained, and an unhandled error is still thrown.
+ * Reports the result of a `node:http` request to the load balancer, exactly once. The listeners do
+ * not change behavior: an unhandled response is still drained, and an unhandled error is still
+ * thrown.
  */
 function reportOnCompletion(
   request: ClientRequest,

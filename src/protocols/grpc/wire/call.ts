@@ -38,7 +38,7 @@ export interface CallConnection {
   readonly peer: string;
   /** The client's authenticated identities other than its address, in ACL format. */
   readonly authenticatedIdentities: readonly string[];
-  /** The client is on this machine. */
+  /** Whether the client runs on the same machine as this member. */
   readonly isLocal: boolean;
   /** Whether the server aborted the connection, rather than the client closing it. */
   readonly isAbortedLocally: boolean;
@@ -115,7 +115,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #responseHeaders: OutgoingHttpHeaders = HEADERS;
   #authenticatedIdentities: readonly string[];
   #messagesSent = 0;
-  /** Bytes of the request that count against the connection's limit. */
+  /**
+   * Buffered bytes of this call's request, which count against the connection's limit on incomplete
+   * requests.
+   */
   #bufferedRequestBytes = 0;
   /** Bytes of the unary response, counted until the connection has sent them. */
   #unsentResponseBytes = 0;
@@ -222,8 +225,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   }
 
   /**
-   * Whether a client that is still connected cancelled the call or let its deadline pass. A lost
-   * connection resets the stream in the same way, so it is excluded explicitly.
+   * Whether the client itself cancelled the call or let its deadline pass. It is false if the call
+   * ended because the connection was lost, although that resets the HTTP/2 stream in the same way.
    */
   get isCancelled(): boolean {
     if (this.#status !== undefined) return this.#status === DEADLINE_EXCEEDED;
@@ -249,8 +252,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   }
 
   /**
-   * Fails the call because the client's credential is no longer valid. The cluster treats this as a
-   * disconnect by the client, until it reconnects with a valid one.
+   * Fails the call because the client's token is no longer valid. The cluster treats this as a
+   * disconnect by the client, so its session's grace period starts.
    */
   revoke(callStatus: WireStatus): void {
     this.#isRevoked = true;
@@ -286,7 +289,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return undefined;
   }
 
-  /** Starts reading the request. Messages are delivered from a later event-loop iteration on. */
+  /**
+   * Starts reading the request from the HTTP/2 stream. The first message is delivered in a later
+   * event-loop iteration.
+   */
   #listen(): void {
     if (this.#isListening) return;
     this.#isListening = true;
@@ -403,8 +409,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
 }
 
 /**
- * Converts a status to HTTP/2 trailers. A message truncated in the middle of a character is
- * repaired first, because encoding it would throw and the response would never be sent.
+ * Converts a gRPC status to HTTP/2 trailers. Lone surrogates in the message (left by truncation)
+ * are replaced first, because `encodeURI` would throw on them and the response would never be sent.
  */
 export function toTrailers({ code, details, metadata }: WireStatus): OutgoingHttpHeaders {
   const trailers = { 'grpc-status': code, ...metadata?.toHttp2Headers() };

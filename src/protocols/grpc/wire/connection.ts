@@ -33,11 +33,15 @@ import { getSendBudget } from './send-budget.js';
 /** How many times a connection's activity is checked in each keepalive interval. */
 const CHECKS_PER_KEEPALIVE = 4;
 /**
- * An authorized client's connection with no open calls may stay idle this many times longer than
- * others. No session or watch depends on it, and the SDK pings its spare connection before then.
+ * Multiplier of the keepalive interval for an authorized connection with no open calls. Such a
+ * connection can be pinged less often, because no session or watch depends on it and the SDK pings
+ * its standby connection itself.
  */
 const IDLE_KEEPALIVE_FACTOR = 4;
-/** The number of steps into which the ping timeout is divided. */
+/**
+ * Number of consecutive timers that make up the keepalive ping timeout, so that a pause of this
+ * process uses up only one of them.
+ */
 const PING_TIMEOUT_STEPS = 4;
 
 export interface ConnectionOptions extends CallOptions {
@@ -109,8 +113,9 @@ export class Connection implements CallConnection {
    */
   #quotaKey: string;
   /**
-   * The fair queue in which this connection's calls wait, and how many are waiting. The queue
-   * changes only while empty, so that calls keep their order when the client becomes authorized.
+   * The quota key of the fair queue in which this connection's calls wait to start, and the number
+   * of waiting calls. The key changes only while no calls are waiting, so that calls keep their
+   * order when the client becomes authorized.
    */
   readonly #queueState = { quotaKey: '', calls: 0 };
   readonly #retainConnection: Caller['keep'];
@@ -185,7 +190,8 @@ export class Connection implements CallConnection {
   }
 
   #onStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    // Ignore the error: it also closes the stream, and 'close' is handled.
+    // Ignore stream errors, because an error also closes the stream and the 'close' handler ends
+    // the call.
     stream.on('error', () => {});
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
@@ -193,8 +199,8 @@ export class Connection implements CallConnection {
     if (this.#queueState.calls++ === 0) this.#queueState.quotaKey = this.#quotaKey;
     scheduler.add(this.#queueState.quotaKey, () => {
       this.#queueState.calls--;
-      // The client cancelled the call while it was queued, so its 'close' event would never be
-      // observed.
+      // Skip a call that the client cancelled while it was queued. Its 'close' event has already
+      // fired, so the call would never be cleaned up.
       if (stream.closed || stream.destroyed) return;
       if (this.#hasTooManyCalls()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
       this.#calls++;
@@ -274,7 +280,8 @@ export class Connection implements CallConnection {
     if (this.#session.destroyed) return;
     this.#awaitPingAck(PING_TIMEOUT_STEPS);
     this.#session.ping((error) => {
-      // The client closed the connection in the meantime, which is not a ping timeout.
+      // A ping error means that the connection was closed in the meantime, so there is nothing left
+      // to monitor.
       if (error !== null) return;
       clearTimeout(this.#timer);
       this.#timer = this.#scheduleCheck();
@@ -331,7 +338,8 @@ export class WireServer {
       maxSessionMemory: sessionMegabytes,
       settings: { maxConcurrentStreams: streamsMax },
     });
-    // Ignore the error: it also closes the connection, and 'close' is handled.
+    // Ignore HTTP/2 session errors, because an error also closes the session and the 'close'
+    // handler cleans up.
     session.on('error', () => {});
     const connection = new Connection({ session, socket, ...client }, this.#shared, this.#options);
     this.#connections.add(connection);

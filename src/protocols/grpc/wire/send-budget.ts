@@ -46,22 +46,26 @@ export class SendBudget {
     this.#memberBudget.usageByKey.add(quotaKey, this.#unsentBytes);
   }
 
-  /** Whether streams must pause. They can catch up from the event history later. */
+  /**
+   * Whether streaming calls must pause because the connection has too many unsent bytes. They catch
+   * up from the event history later.
+   */
   get isFull(): boolean {
     return this.#unsentBytes > this.#limit;
   }
 
   /**
-   * Whether unary reads must pause. Their limit is higher, so that they still get through next to
-   * stalled streams.
+   * Whether unary reads must pause because the connection has too many unsent bytes. Their limit is
+   * twice that of streams, so that stalled streams do not block reads.
    */
   get isFullForReads(): boolean {
     return this.#unsentBytes > 2 * this.#limit;
   }
 
   /**
-   * Whether all other unary calls must pause. Their limit is the highest, so that heartbeats and
-   * writes still get through next to reads.
+   * Whether all unary calls, including heartbeats and writes, must pause because the connection has
+   * too many unsent bytes. This limit is the highest, so that stalled streams and reads do not
+   * block them.
    */
   get isOverfull(): boolean {
     return this.#unsentBytes > 3 * this.#limit;

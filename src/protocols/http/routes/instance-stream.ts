@@ -128,7 +128,10 @@ class InstanceEventEncoder {
   readonly #lastEventId: EventId | undefined;
   /** The state of the service that was sent last. */
   #lastSent: ServiceState | undefined;
-  /** The client's effective view, or undefined while it equals the registered list. */
+  /**
+   * The instance list, with routing applied, that the client currently has. Undefined while routing
+   * leaves the registered instances unchanged.
+   */
   #view: EffectiveView | undefined;
   #settings: ServiceState['settings'] | undefined;
   /** The IDs of the instances that the client knows about. Tracked only if there is a filter. */
@@ -177,12 +180,16 @@ class InstanceEventEncoder {
     if (this.#filter !== undefined || this.#lastEventId?.clusterEpoch !== serviceState.clusterEpoch)
       return undefined;
     const { revision } = this.#lastEventId;
-    // The weights that the client has from an earlier stream are unknown.
+    // Send a snapshot if routing applies or the service settings changed since the client's last
+    // event, because the weights that it received on its previous stream are unknown.
     if (!isUnrouted(serviceState) || serviceState.settings.revision > revision) return undefined;
     return revision === serviceState.lastChangeRevision ? [] : serviceState.since(revision);
   }
 
-  /** Records what the client is about to have. */
+  /**
+   * Records the instance list that is being sent to the client, so that later changes can be
+   * computed against it.
+   */
   #recordClientView(serviceState: ServiceState, view: EffectiveView): void {
     this.#view = isUnrouted(serviceState) ? undefined : view;
     const isTracked = this.#filter !== undefined && this.#view === undefined;

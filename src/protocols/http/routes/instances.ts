@@ -99,7 +99,9 @@ async function sendInstanceList(
     const listed = routed.filter((instance) => matchesFilter(instance, filter));
     return encodeInSlices(joinLazily(listed, serializeInstance, ',\n'), context.deps);
   });
-  // Long polls that share a body all resume when it is encoded. `send` paces large bodies itself.
+  // Spread the responses to long polls over several event-loop iterations, because all that share a
+  // body resume at once when it is encoded. Large bodies are skipped here, because `send` already
+  // paces them.
   if (hasWaited && list.length <= HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
     await c.get('responseScheduler').wait(list.length);
   const newline = list.length === 0 ? '' : '\n';
@@ -108,7 +110,10 @@ async function sendInstanceList(
   return send(c, [`{"instances":[${newline}`, list, `${newline}${rest}`], json);
 }
 
-/** Tags and zone select the instances to route among; states only narrow the result. */
+/**
+ * Returns the filter without its state condition. Routing is computed over the instances selected
+ * by tags and zone; the state filter is applied only afterwards.
+ */
 function withoutStates(filter: InstanceFilter | undefined): InstanceFilter | undefined {
   return filter && { ...filter, states: undefined };
 }
@@ -235,8 +240,8 @@ export async function pickInstance(
   query: RequestParams,
 ): Promise<Response> {
   const service = c.req.param('service')!;
-  // The client uses the result immediately, so it is not recorded as a reader that a draining
-  // instance must wait for.
+  // Read the service without recording a poll. The client uses the picked instance immediately, so
+  // a draining instance need not wait for its next request.
   const { instances, settings } = await catalogCache.waitForChange(service, getPrincipal(c), {
     after: 0,
     waitMs: 0,

@@ -82,8 +82,8 @@ class ValueStream implements CallSink {
   }
 
   /**
-   * Closes the attachment in a later event-loop iteration, because a sink must not call back into
-   * it.
+   * Closes this stream's connection to the member's API. This is deferred, because the API must not
+   * be called from inside one of its own callbacks.
    */
   #closeAttachment(): void {
     this.#context.deps.defer(() => this.#attachment.close('local'));

@@ -215,7 +215,10 @@ async function create(
   }
 }
 
-/** The missing ancestors, top down. One that the client may not read is assumed to exist. */
+/**
+ * Returns the ancestors of the path that do not exist yet, from the top down. An ancestor that the
+ * client may not read is assumed to exist.
+ */
 async function findMissingAncestors(
   path: string,
   localClient: LocalClient,
@@ -302,8 +305,8 @@ function createMessage<Name extends keyof wire.Messages & string>(
 const NODES_URL_PREFIX = '/api/v1/nodes';
 
 /**
- * Returns the node path that follows `prefix` in the URL. Its segments may be percent-encoded, but
- * not the slashes between them.
+ * Returns the node path that follows /api/v1/nodes in the URL. Its segments may be percent-encoded,
+ * but not the slashes between them.
  */
 function parseNodePath(c: Request): string {
   const encoded = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);

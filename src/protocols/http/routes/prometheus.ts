@@ -29,11 +29,14 @@ export const TARGETS_SCHEMA: JsonSchema = {
 };
 
 const bodies = new BodyCache();
-/** The latest encoding of each instance. Its effective weight also depends on the others. */
+/**
+ * Cache of each instance's serialized scrape target. The effective weight is stored with it,
+ * because that weight depends on the other instances and can change on its own.
+ */
 const targetCache = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
 /**
- * Reads without being recorded as a reader. A scraper does not send traffic to instances, so a
- * draining instance need not wait for it.
+ * Wait options that read the catalog immediately without recording a poll. Prometheus sends no
+ * application traffic to instances, so a draining instance need not wait for it.
  */
 const NO_WAIT = { after: 0, waitMs: 0 };
 

@@ -86,8 +86,8 @@ export async function readJsonBody(c: Request): Promise<RequestParams> {
     const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
     if (isObject && !exceedsDepth(body, HTTP_BODY_DEPTH_MAX)) return body as RequestParams;
   } catch {
-    // Reported below with a generic message, because the parser's error quotes part of the input,
-    // which may be a secret.
+    // Ignore the JSON parse error, because its message quotes part of the input, which may be a
+    // secret. A generic error is thrown instead.
   }
   throw invalidArgument('the request body must be a JSON object, such as {"port": 8080}');
 }
@@ -102,8 +102,8 @@ export function readBodyBytes(c: Request, bytesMax: number): Promise<Buffer> {
 }
 
 /**
- * The precondition of a write: the revision from an ETag, `none` (the node must not exist), `there`
- * (it must exist, at any revision), or `any` (no condition).
+ * The precondition of a write: the revision from an ETag, `none` (the node must not exist),
+ * `exists` (it must exist, at any revision), or `any` (no condition).
  */
 export type WriteCondition = number | 'any' | 'exists' | 'none';
 

@@ -127,8 +127,9 @@ export function memberRoute<Rpc extends Method>(
 }
 
 /**
- * Builds a route for a gRPC method. `readMessage` throws if the request is invalid, so `execute`
- * decides whether authorization or validation errors come first.
+ * Builds a REST route for a gRPC method. `execute` receives a `readMessage` function that parses
+ * and validates the request, so that it can check authorization before any validation error is
+ * thrown.
  */
 function createRpcRoute<Rpc extends Method>(
   verbAndPath: `${Verb} /${string}`,
@@ -179,8 +180,9 @@ function withActor(
 }
 
 /**
- * Returns the default actor for the audit log. If access rules exist, the member appends the
- * client's identity itself, so "http" is enough.
+ * Returns the actor to record in the audit log when the client names none. This is the client's
+ * identity or address, or just "http" if the member appends the authenticated identity itself, as
+ * it does when access rules exist.
  */
 export function getDefaultActor(c: Request, { member }: RouteDeps): string {
   const { identities } = c.get('client');

@@ -56,9 +56,9 @@ export async function writeSettings(
 }
 
 /**
- * Returns the settings' version, which the cluster compares on write, if their revision matches.
- * Clients pass the revision because the version alone cannot distinguish a service's first settings
- * from none.
+ * Converts the settings revision that the client expects into the version that the cluster's
+ * compare-and-set needs. Throws BAD_VERSION if the settings are at another revision. Clients send
+ * the revision because a service's first settings have the same version as no settings.
  */
 async function getVersionAtRevision(
   expectedRevision: unknown,

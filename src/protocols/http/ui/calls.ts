@@ -14,7 +14,8 @@ import type { ViewDataSource } from './data-source.js';
 
 const MINUTE_MS = 60_000;
 /**
- * Callers report every ten seconds, so this is the shortest window over which a rate is computed.
+ * Interval at which clients report their call statistics. It is also the shortest window over which
+ * a request rate is computed.
  */
 const REPORT_INTERVAL_MS = 10_000;
 
@@ -77,7 +78,10 @@ function toCallStats(
   return { perSecond, failures, failedShare, medianMs, p99Ms, maxMs, callers };
 }
 
-/** Maximum number of services whose last hour of statistics is fetched. */
+/**
+ * Maximum number of failing or slow services for which the web UI fetches the last hour of call
+ * statistics.
+ */
 const HISTORY_LOOKUPS_MAX = 20;
 
 /** Returns when the calls to each service began to fail, in Unix milliseconds. */
@@ -97,8 +101,8 @@ export async function getFailingSince(
 }
 
 /**
- * Returns a problem for each slow service, slowest first. Latency needs an hour of history, so it
- * is not part of a service's health.
+ * Returns a health issue for each service with unusually slow calls, slowest first. Slowness is
+ * checked here rather than in the service's health status, because it needs an hour of history.
  */
 export async function findSlowServices(
   source: ViewDataSource,
@@ -131,7 +135,9 @@ async function checkLatency(
   return [{ level: 'broken', label: 'SLOW', text, since: since ?? source.time, ...link }];
 }
 
-/** Returns the start time of the most recent unbroken run of bad minutes. */
+/**
+ * Returns the start time of the most recent run of consecutive minutes for which `isBad` is true.
+ */
 function findBadStreakStart(
   minutes: readonly CallsRow[],
   isBad: (minute: CallsRow) => boolean,

@@ -37,8 +37,8 @@ export type ViewDeps = Pick<RouteDeps, 'context' | 'member' | 'catalogCache'>;
 /** Timeout for a request to a member. A healthy member responds within milliseconds. */
 const MEMBER_TIMEOUT_MS = 1_000;
 /**
- * Maximum age of cached data. Calls are reported only every ten seconds; other data changes just as
- * rarely or is read locally without caching.
+ * Maximum age of the cached data from which web UI views are built. Five seconds is enough, because
+ * the cached data, such as call statistics, changes only about every ten seconds.
  */
 export const CACHE_MAX_AGE_MS = 5_000;
 
@@ -142,16 +142,16 @@ export class ViewDataSource {
   }
 
   /**
-   * Returns whether this is the first request for `key` by this user or one with the same
-   * identities.
+   * Returns true the first time that it is called with `key` for this web UI user, or for any user
+   * with the same identities.
    */
   isFirstRequest(key: string): boolean {
     return this.#cache.isFirstRequest(key);
   }
 
   /**
-   * Returns when a condition began, given that it has lasted `forMs` so far. `forMs` is undefined
-   * if the duration is unknown.
+   * Returns the start time of an ongoing problem, such as "no leader", that has lasted `forMs` so
+   * far. If `forMs` is undefined, returns the time at which the problem was first observed.
    */
   getConditionStart(condition: string, forMs?: number): number {
     return this.#cache.getConditionStart(condition, this.time, forMs);
@@ -168,11 +168,14 @@ function ignoreDenied(error: unknown): undefined {
 }
 
 /**
- * Start times closer than this count as the same. Clock adjustments are smaller, and no condition
- * clears and recurs within it.
+ * Two computed start times of a problem shown in the web UI count as the same occurrence if they
+ * differ by less than this. It absorbs small clock adjustments.
  */
 const START_TOLERANCE_MS = 1_000;
-/** A condition that has not been observed for this long is considered to have cleared. */
+/**
+ * A problem shown in the web UI (such as an unreachable member) is considered resolved if it has
+ * not been observed for this long.
+ */
 const CONDITION_EXPIRY_MS = 10_000;
 
 interface CacheEntry {
@@ -189,7 +192,9 @@ export class ViewDataCache {
   readonly #clock: Clock;
   /** The entries by key, in LRU order with the most recently used last. */
   readonly #entries = new LruCache<string, CacheEntry>(UI_CACHED_RESPONSES_MAX);
-  /** The number of loads that have completed. */
+  /**
+   * Number of completed loads into this cache. It increases whenever cached data may have changed.
+   */
   updateCount = 0;
 
   readonly #conditionStarts = new Map<
@@ -204,9 +209,9 @@ export class ViewDataCache {
   }
 
   /**
-   * Returns a stable start time for an ongoing condition; otherwise every rebuild of a view would
-   * differ. `forMs` is how long the condition has lasted at `time`. If it is undefined, the
-   * condition began when it was first observed.
+   * Returns the start time of an ongoing problem, keeping it stable so that rebuilding a view does
+   * not change it. `forMs` is how long the problem has lasted at `time`. If it is undefined, the
+   * problem began when it was first observed.
    */
   getConditionStart(condition: string, time: number, forMs: number | undefined): number {
     const existing = this.#conditionStarts.get(condition);

@@ -1,6 +1,6 @@
 /**
- * Lists the instances that have left a service, why, and whether they are back. A list that only
- * gets shorter would hide the cause.
+ * Builds the web UI's list of instances that have left a service, with the reason and whether they
+ * have registered again.
  */
 
 import { describeReason, getDepartureHint } from '../../../format/reasons.js';
@@ -9,7 +9,10 @@ import type { Departure } from '../../../model/audit-records.js';
 import type { DepartedInstanceRow } from '../../../model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
-/** Returns the latest departure of each instance since the given time, newest first. */
+/**
+ * Returns the latest deregistration of each of the service's instances since the given time, newest
+ * first.
+ */
 export async function listDepartures(
   source: ViewDataSource,
   service: string,

@@ -23,7 +23,10 @@ export interface RecentEvents {
   readonly seenSince: number;
   /** The members that did not respond. */
   readonly unreachableMembers: readonly string[];
-  /** A sentence on what the user may not see, or empty if nothing is hidden. */
+  /**
+   * A notice that tells the web UI user which events their permissions hide, or empty if none are
+   * hidden.
+   */
   readonly hiddenNotice: string;
 }
 
@@ -48,8 +51,8 @@ export async function getEventsSince(source: ViewDataSource, since: number): Pro
   );
   const hasAll = local !== undefined && auditEntries !== undefined;
   return {
-    // Sort by last occurrence. Otherwise an instance that left and returned during a bulk change
-    // would appear to be gone.
+    // Sort events by their last occurrence. Otherwise an instance that left and rejoined during a
+    // long-running group event would appear to be gone.
     events: events.reverse().sort((a, b) => getLastOccurrence(b) - getLastOccurrence(a)),
     seenSince: Math.max(0, ...members.map((response) => response.since)),
     unreachableMembers: local === undefined ? [] : others.unreachableMembers,
@@ -79,8 +82,8 @@ async function readAuditSince(
 }
 
 /**
- * Returns the time of an event's last occurrence. A bulk change grows for up to a minute, and a log
- * event can repeat.
+ * Returns the time of an event's last occurrence. An event can span time: it may group instances
+ * that joined or left over a minute, or repeated log lines.
  */
 export function getLastOccurrence(event: TimelineEvent): number {
   return 'until' in event ? event.until : event.time;

@@ -52,7 +52,10 @@ async function searchInstances(
     .slice(0, UI_SEARCH_RESULTS_MAX);
 }
 
-/** Returns the latest matching departure of each instance that has not registered again. */
+/**
+ * Returns the latest deregistration of each instance that matches the search text and has not
+ * registered again.
+ */
 async function searchDepartures(
   source: ViewDataSource,
   find: string,

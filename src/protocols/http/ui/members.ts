@@ -101,8 +101,8 @@ export function findMemberIssues(
     // Without a leader, no member can be following one, so report only unreachable members.
     if (issue === undefined || (since > 0 && !isAbsent(row))) continue;
     const startedAt = getIssueStart(source, name);
-    // The member's status may be a few seconds old; for example, it may still report no leader just
-    // after an election.
+    // Do not report a reachable member's problem until it has outlasted the status cache, because
+    // the status may be outdated; for example, it may still show no leader just after an election.
     if (!isAbsent(row) && source.time - startedAt < CACHE_MAX_AGE_MS) continue;
     const isToleranceKnown = since === 0 && !isQuorumUnderreported(reference, members);
     const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;

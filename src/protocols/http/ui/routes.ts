@@ -55,8 +55,8 @@ function getCacheIdentities({ identities }: HttpClient, { context }: ViewDeps): 
 }
 
 /**
- * The heartbeat interval of view streams. It is short because the UI judges freshness by the last
- * byte received, and users act on what they see.
+ * Heartbeat interval of the event streams that feed web UI views. It is short because the UI uses
+ * the time of the last received byte to warn users about stale data.
  */
 const HEARTBEAT_MS = 1_000;
 
@@ -97,7 +97,8 @@ class ViewStreams {
         sendLatest();
       },
       fail: (error) => {
-        // A member that is shutting down rejects reads just before it notifies its UI clients.
+        // Treat UNAVAILABLE on an established stream as a shutdown, because a stopping member
+        // rejects reads just before it would notify the web UI.
         const isShuttingDown = lastSent !== undefined && isRollcallError(error, 'UNAVAILABLE');
         if (isShuttingDown) stream.end(SHUTDOWN_EVENT);
         else stream.fail(toRollcallError(error));

@@ -20,8 +20,8 @@ import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query.js';
 
 /**
- * The page size for the first listing. Instances are counted lazily on first request, which takes a
- * few milliseconds for this many services.
+ * Page size used the first time that the web UI lists all services. It is small because that first
+ * read also has to count each service's instances, which takes a few milliseconds per page.
  */
 const FIRST_LOAD_PAGE_SIZE = 25;
 
@@ -80,7 +80,10 @@ export function toHealthIssue(row: ServiceRow): HealthIssue {
   return { level, label: LABELS[reason], text, since, ...getCauseLink(row) };
 }
 
-/** Links to the departures, unless the cause is among the instances that are still registered. */
+/**
+ * Returns the link that best explains why a service is unhealthy: its instance list if the problem
+ * lies with instances that are still registered, otherwise its list of departed instances.
+ */
 function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'> {
   const { name, reason, instances, expected, up, suspect, lost } = row;
   if (reason === 'calls_failing')

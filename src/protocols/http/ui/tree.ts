@@ -1,6 +1,6 @@
 /**
- * Builds the web UI's view of a tree node: its value, author, value history and children, and
- * search below it.
+ * Builds the web UI's view of a tree node: its value, author, value history and children. Also
+ * implements search within the node's subtree.
  */
 import { isUtf8 } from 'node:buffer';
 import { SERVICES_ROOT } from '../../../codec/instance.js';

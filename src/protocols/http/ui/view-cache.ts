@@ -165,8 +165,8 @@ class CachedView {
   #isBuilding = false;
   #latest: Promise<BuiltView> | undefined;
   /**
-   * The ETag last sent to all subscribers. A one-off request may have triggered a newer build
-   * since.
+   * ETag of the view that was last pushed to all subscribers. It can be older than the latest
+   * build, which a non-streaming request may have triggered.
    */
   #publishedTag = '';
   #builtAtMs = Number.NEGATIVE_INFINITY;
@@ -221,8 +221,8 @@ class CachedView {
   }
 
   /**
-   * Schedules the next refresh. It cancels any timer started by a subscriber that arrived during
-   * the build, so that there is only one.
+   * Schedules the next refresh of the view. Any existing timer is cancelled first, because a
+   * subscriber that arrived during the build may have started one.
    */
   #scheduleRefresh(): void {
     this.close();
@@ -304,8 +304,9 @@ function getSubjectPath({ name, query }: ViewRequest): string {
 }
 
 /**
- * Returns the CPU time of the whole process. It includes other work done while the view waited for
- * responses, so it errs on the high side.
+ * Returns the CPU time, in milliseconds, that the process has used since `cpuBefore`. It
+ * overestimates the cost of building a view, because it includes other work done while the build
+ * was waiting.
  */
 function cpuTimeSinceMs(cpuBefore: NodeJS.CpuUsage): number {
   const { user, system } = process.cpuUsage(cpuBefore);

@@ -21,7 +21,8 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     clusterId: clusterEpoch.clusterId,
     namespace: namespace || DEFAULT_NAMESPACE,
     member: self.name,
-    // Protocol-relative URLs, so that they use TLS only if the current page does.
+    // Link to the other members with protocol-relative URLs, so that the links use TLS only if the
+    // current page does.
     others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
     time,
     revision: self.appliedIndex,

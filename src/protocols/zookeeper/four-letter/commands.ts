@@ -14,8 +14,8 @@ const NOT_SERVING = 'This ZooKeeper instance is not currently serving requests\n
 const READ_ONLY = 'READ-ONLY mode; serving only read-only clients\n';
 
 /**
- * Formats a word's response, in chunks of about one line. Empty chunks mark work done, so that the
- * writer can yield to the event loop.
+ * Formats the response to a ZooKeeper four-letter word, in chunks of about one line. A formatter
+ * emits empty chunks during long computations, so that the writer can yield to the event loop.
  */
 type WordFormatter = (stats: FourLetterStats) => string | Iterable<string>;
 
@@ -76,8 +76,8 @@ export function notWhitelistedMessage(word: string): string {
 }
 
 /**
- * Interprets the length prefix of the first frame as a four-letter word. Returns undefined if it is
- * not one.
+ * Interprets the first four bytes of a connection, which were read as a frame length, as a
+ * ZooKeeper four-letter word such as "ruok". Returns undefined if they are not one.
  */
 export function parseFourLetterWord(length: number): string | undefined {
   const word = String.fromCharCode(
@@ -207,7 +207,7 @@ function mntr(stats: FourLetterStats): string {
     values.push(['synced_followers', syncedFollowers], ['learners', members - 1]);
     for (const statistic of ['last', 'min', 'max'] as const)
       values.push([`${statistic}_proposal_size`, proposals[statistic]]);
-    // Always 0, because a follower's sync request is served immediately.
+    // Report zero pending syncs, because this server never queues a follower's sync request.
     values.push(['pending_syncs', 0]);
   }
   return values.map(([name, value]) => `zk_${name}\t${value}\n`).join('');

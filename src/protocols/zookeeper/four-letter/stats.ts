@@ -1,6 +1,6 @@
 /**
- * The member statistics that the four-letter words report. An expensive value may be a getter,
- * since each word reads only the values it prints.
+ * The member statistics that ZooKeeper's four-letter words (such as "mntr") report. An expensive
+ * value may be computed lazily, since each command reads only the values that it prints.
  */
 
 export interface FourLetterStats {
@@ -26,10 +26,13 @@ export interface FourLetterStats {
   /** The number of requests waiting for a response. */
   readonly outstanding: number;
   /**
-   * Frames received from clients since startup or the last "srst". `sent` and `latency` cover the
-   * same period.
+   * Number of frames received from clients since startup or the last "srst" (reset statistics)
+   * command.
    */
   readonly received: number;
+  /**
+   * Number of frames sent to clients since startup or the last "srst" (reset statistics) command.
+   */
   readonly sent: number;
   readonly latency: Latency;
   readonly connections: readonly ConnectionStats[];
@@ -74,17 +77,15 @@ export interface ConnectionStats {
   readonly address: string;
   /** Whether the member is reading from the connection. False while it is paused. */
   readonly isReading: boolean;
-  /**
-   * The number of requests waiting for a response. `received` and `sent` count frames since the
-   * connection opened or the last "crst".
-   */
+  /** The number of this connection's requests that are waiting for a response. */
   readonly queued: number;
+  /**
+   * Number of frames received since the connection opened or the last "crst" (reset statistics)
+   * command.
+   */
   readonly received: number;
   readonly sent: number;
-  /**
-   * The session ID, or 0 if there is none yet. The remaining fields are reported only for
-   * connections with a session.
-   */
+  /** The ID of the connection's session, or 0 if there is none yet. */
   readonly session: number;
   /** When the connection was opened, in Unix milliseconds. */
   readonly establishedAt: number;
@@ -111,11 +112,10 @@ export interface EphemeralOwner {
 export interface HostInfo {
   readonly name: string;
   readonly port: number;
-  /**
-   * The operating system's name, such as Linux. `architecture` and `release` are, for example,
-   * amd64 and 6.1.0.
-   */
+  /** The operating system's name, such as Linux. */
   readonly os: string;
+  /** The CPU architecture, such as amd64. */
   readonly architecture: string;
+  /** The operating system's release, such as 6.1.0. */
   readonly release: string;
 }

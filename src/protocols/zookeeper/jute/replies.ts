@@ -79,7 +79,10 @@ export class ReplyWriter extends JuteWriter {
     }
   }
 
-  /** Begins one result of a multi; its fields follow. A create is CREATE_2 when it has a stat, else CREATE. */
+  /**
+   * Begins one result of a multi response; the caller then writes its fields. For a create,
+   * `opcode` is CREATE_2 if the result includes a stat, and CREATE otherwise.
+   */
   result(opcode: number): void {
     this.#multiHeader(opcode, false, OK);
   }
@@ -137,9 +140,9 @@ const encodedParts = new WeakMap<NameChunk, Uint8Array>();
 const writer = new JuteWriter();
 
 /**
- * Encodes some of the list's parts that are not cached yet, and returns whether all are now cached.
- * After a change, thousands of clients request the same child list and only one part differs, so
- * parts are encoded once. Long lists are encoded in steps, so that other clients are not blocked.
+ * Encodes and caches up to NAMES_PER_STEP_MAX more names of a child list, and returns whether the
+ * whole list is now cached. The list is cached in chunks, because after a change thousands of
+ * clients request it and only one chunk differs. Encoding in steps avoids blocking other clients.
  */
 export function prepareNames({ parts }: NameList): boolean {
   let count = 0;
@@ -153,8 +156,8 @@ export function prepareNames({ parts }: NameList): boolean {
 }
 
 /**
- * Returns the cached encoding of a part: each name preceded by its length. The result must not be
- * modified.
+ * Returns the cached encoding of one chunk of a child name list: each name preceded by its length.
+ * The result must not be modified.
  */
 function getEncodedNames(part: NameChunk): Uint8Array {
   let bytes = encodedParts.get(part);

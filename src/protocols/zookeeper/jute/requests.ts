@@ -26,8 +26,8 @@ import { JuteReader } from './reader.js';
 const NO_PATH = '';
 
 /**
- * A request of which only the header could be decoded. ZooKeeper closes the connection after
- * UNIMPLEMENTED.
+ * A request of which only the header could be decoded, because its body is malformed or its
+ * operation is not supported.
  */
 export interface UndecodableRequest {
   readonly xid: number;
@@ -167,10 +167,7 @@ function readAuth(reader: JuteReader): ZooKeeperRequest {
   return { type: 'auth', scheme, credential: credential && new Uint8Array(credential) };
 }
 
-/**
- * Reads a getData request. This and the following readers handle node operations both alone and
- * within a multi, where some behave differently. An invalid operation yields its error code.
- */
+/** Reads a getData request, whether it is sent alone or within a multi. */
 function readGetData(reader: JuteReader): GetDataRequest {
   return { type: 'getData', path: reader.text(), watch: reader.flag() };
 }

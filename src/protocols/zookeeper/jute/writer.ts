@@ -1,14 +1,15 @@
 /**
- * Writes Jute primitives into one growing buffer, frame after frame. Bytes that have been taken are
- * never overwritten: later frames are appended after them, in the same slab while it has space.
+ * Writes primitives of Jute, ZooKeeper's serialization format, into one growing buffer, frame after
+ * frame. Bytes already handed to the caller are never overwritten: later frames are appended after
+ * them, in the same buffer while it has space.
  */
 
 const TWO_32 = 0x1_0000_0000;
 /** The length prefix that encodes null. */
 const NULL_LENGTH = -1;
 /**
- * The slab size. One slab holds the responses of many event-loop iterations, and a slow socket
- * retains all of it for a few bytes.
+ * Minimum size of the output buffer. It is large enough for the responses of many event-loop
+ * iterations, but kept small because a few unsent bytes on a slow socket retain the whole buffer.
  */
 const SLAB_BYTES = 32 * 1024;
 /** Up to this length, encoding a string with a loop is faster than calling the native encoder. */
@@ -28,17 +29,17 @@ export class JuteWriter {
   /** The number of completed frames that have not been taken yet. */
   frameCount = 0;
   #bytes = Buffer.alloc(0);
-  /**
-   * The offset of the first byte not taken yet. `#frameStart` is the offset of the current frame.
-   */
+  /** Offset of the first byte in the buffer that has not been handed to the caller yet. */
   #start = 0;
+  /** Offset at which the frame being written starts. */
   #frameStart = 0;
   #length = 0;
   /**
-   * Chunks added without copying and not taken yet. `#borrowedBytesInFrame` is their size within
-   * the current frame.
+   * Large chunks that were appended by reference instead of being copied, and have not been handed
+   * to the caller yet.
    */
   #borrowed: BorrowedChunk[] = [];
+  /** Total size of the chunks appended by reference to the frame being written. */
   #borrowedBytesInFrame = 0;
 
   /**
@@ -61,8 +62,8 @@ export class JuteWriter {
   }
 
   /**
-   * Like `takeAll`, but returns one buffer for a single write. Valid only if there are no borrowed
-   * chunks.
+   * Returns and clears the frames written since the last call, as one buffer. Must not be used if
+   * any chunk was appended by reference; use `takeAll` then.
    */
   take(): Uint8Array {
     const output = this.#bytes.subarray(this.#start, this.#length);

@@ -1,10 +1,10 @@
 /**
- * The ZooKeeper watches of one connection, implemented on top of the service's watches, which are
- * called feeds here. A watch set by a read fires only for changes after the read's result. An
- * unused feed keeps running until the client's next request, because most clients set the same
- * watch again immediately.
+ * The ZooKeeper watches of one connection. They are implemented on top of the member's internal
+ * watches, called feeds in this file. A watch set by a read fires only for changes after the read's
+ * result. An unused feed keeps running until the client's next request, because most clients set
+ * the same watch again immediately.
  *
- * Invariant: a feed is running for every watch that is set or pending on a path.
+ * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
 import { isInstancePath } from '../../../codec/instance.js';
 import {
@@ -32,7 +32,7 @@ export const ONE_SHOT = DATA | CHILDREN;
 export const SCOPES = ['node', 'names', 'subtree'] as const satisfies readonly WatchScope[];
 type FeedScope = (typeof SCOPES)[number];
 
-/** The kinds of ZooKeeper watch that need each feed scope. */
+/** For each scope of internal watch, a bit mask of the ZooKeeper watch kinds that need it. */
 const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
   node: DATA | CHILDREN | PERSISTENT,
   names: CHILDREN | PERSISTENT,
@@ -40,11 +40,12 @@ const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
 };
 
 /**
- * Returns a bit mask of the watch kinds that an event from a feed of this scope triggers, or 0 for
- * none.
+ * Returns a bit mask of the ZooKeeper watch kinds that an event from an internal watch with this
+ * scope triggers, or 0 for none.
  */
 function getTriggeredKinds(scope: FeedScope, type: TreeEventType): number {
-  // An override changes only the instance's data as clients see it, not its parent's child list.
+  // An operator's drain or block changes only the instance's data as clients see it, so it does not
+  // fire child watches on the parent.
   if (type === 'overridden' && scope === 'names') return 0;
   // Child watches fire for the node itself only when it is deleted, which removes its child list
   // too.
@@ -100,13 +101,16 @@ export const KINDS_BY_WATCHER_TYPE: Readonly<Record<WatcherType, number>> = {
 
 interface OrderedWatchEvent extends WatchEvent {
   /**
-   * The event's position within its revision. Two events with the same position are duplicates from
-   * different feeds.
+   * The event's position within its revision. Two events with the same position are duplicates
+   * delivered by different internal watches.
    */
   readonly order: number;
 }
 
-/** A watch that is set once its read has been answered. */
+/**
+ * A ZooKeeper watch that was requested by a read and becomes active once that read has been
+ * answered.
+ */
 export interface PendingWatch {
   readonly watchedPath: WatchedPath;
   readonly kind: number;
@@ -119,7 +123,7 @@ export interface PendingWatch {
   isDenied: boolean;
 }
 
-/** The feed ID for each scope, or 0 if there is none. */
+/** The ID of the internal watch (feed) for each scope, or 0 if there is none. */
 type Feeds = { [S in FeedScope]: number };
 
 interface WatchedPath extends Feeds {
@@ -151,12 +155,16 @@ export class Watches {
   #count = 0;
   #queuedEvents: OrderedWatchEvent[] = [];
   /**
-   * During setWatches: for each listed path, the one-shot watches that the client has dropped since
-   * it sent the request.
+   * While a reconnecting client's watches are being restored (setWatches): for each listed path, a
+   * bit mask of the one-shot watches that have fired since the request was sent, and so must not be
+   * set again.
    */
   readonly #dropped = new Map<string, number>();
 
-  /** Adds a pending watch, and starts the feeds it needs that are not running yet. */
+  /**
+   * Adds a ZooKeeper watch that becomes active when its read is answered, and starts the internal
+   * watches that it needs.
+   */
   addPending(
     path: string,
     kind: number,
@@ -176,8 +184,8 @@ export class Watches {
   }
 
   /**
-   * Starts tracking a setWatches request. The client already has the listed watches, and drops them
-   * on any matching event from now on.
+   * Starts restoring a reconnecting client's watches on these paths (setWatches). From now on it
+   * records which of them fire, because the client discards a one-shot watch on any matching event.
    */
   beginRestore(paths: readonly string[]): void {
     this.#dropped.clear();
@@ -205,7 +213,10 @@ export class Watches {
     else this.#fire(missed, watchedPath, kind);
   }
 
-  /** Handles the service's rejection of a feed. */
+  /**
+   * Handles the rejection of an internal watch, by marking the pending ZooKeeper watches that
+   * depend on it as denied.
+   */
   onFeedRejected(id: number): void {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
@@ -226,8 +237,8 @@ export class Watches {
   }
 
   /**
-   * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
-   * has not.
+   * Fires the data watches on these paths. Used when the adapter changes the data that it presents
+   * for a node (such as the `enabled` flag) without any change in the tree.
    */
   notifyDataChanged(paths: readonly string[], revision: Revision): void {
     for (const [i, path] of paths.entries()) {
@@ -287,8 +298,8 @@ export class Watches {
   }
 
   /**
-   * Stops the feeds that no watch needs any more. Call it after the client's latest requests have
-   * been decoded.
+   * Stops the internal watches that no ZooKeeper watch needs any more. Call it after the client's
+   * latest requests have been decoded, because they may set the same watches again.
    */
   stopUnusedFeeds(requests: Request[]): void {
     if (this.#pathsToPrune.size === 0) return;
@@ -380,8 +391,8 @@ function isSameEvent(a: OrderedWatchEvent, b: OrderedWatchEvent): boolean {
 }
 
 /**
- * Maximum number of watches restored in one step. Each needs one or two feeds, so a step takes a
- * few milliseconds.
+ * Maximum number of ZooKeeper watches restored in one step after a reconnect. Each starts one or
+ * two internal watches, so a step takes a few milliseconds.
  */
 const RESTORE_CHUNK_SIZE = 500;
 

@@ -1,4 +1,4 @@
-/** Writing a backup to a pipe and to a full disk. */
+/** Tests `writeBackup` when the destination is a named pipe or a full disk. */
 import { execFileSync, execFile as start } from 'node:child_process';
 import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

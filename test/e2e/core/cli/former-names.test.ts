@@ -1,4 +1,4 @@
-/** Help and completion accept the former names of commands. */
+/** Tests that `--help` and tab completion accept the old names of renamed CLI commands. */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';

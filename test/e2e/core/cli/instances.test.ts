@@ -107,7 +107,8 @@ describe('the instance list', () => {
       (line) => line.type === 'change' && line.instance?.id === LONG_GRACE_ID,
       linesBefore,
     );
-    // Wait until the first process's grace period has passed. No further event may follow.
+    // Wait until the killed process's disconnect grace period has passed, to check that its session
+    // expiry causes no further event.
     const remainingMs = killedAtMs + GRACE_MS + 500 - performance.now();
     await new Promise((resolve) => setTimeout(resolve, remainingMs));
     expect(listEventTypes(LONG_GRACE_ID, linesBefore)).toEqual(['change']);

@@ -1,4 +1,7 @@
-/** Output files that are pipes or belong to another user. */
+/**
+ * Tests that the CLI writes its output files correctly when the destination is a named pipe or
+ * belongs to another user.
+ */
 import { execFileSync } from 'node:child_process';
 import { lstatSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';

@@ -42,7 +42,7 @@ const register = (service: string, id: string) =>
 
 /**
  * Writes a template that lists a service's instance IDs, and returns the TEMPLATE:OUT argument for
- * the command.
+ * `rollcall render`.
  */
 function writeTemplate(service: string): string {
   writeFileSync(pathOf(`${service}.in`), `{{#service ${service}}}{{id}} {{/service ${service}}}`);
@@ -71,7 +71,8 @@ it('`render` does not run the reload command for a change that affects no file',
   processes.start('render', writeTemplate('calm'), '--exec', reloadCommand);
   await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('notified\n');
   await server.set({ tags: { version: '2' } });
-  // Wait longer than the debounce interval.
+  // Wait longer than the debounce interval of `rollcall render`, so that the two changes are
+  // rendered separately.
   await sleep(500);
   await register('calm', 'b');
   await expect.poll(() => read('calm'), POLL_OPTIONS).toBe('a b ');

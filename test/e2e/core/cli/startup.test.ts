@@ -1,4 +1,4 @@
-/** The modules that the CLI loads at startup. */
+/** Tests that the CLI does not load slow modules, such as gRPC, at startup. */
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 

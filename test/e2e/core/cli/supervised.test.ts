@@ -1,4 +1,7 @@
-/** Supervision of the child processes of a local cluster. */
+/**
+ * Tests `SupervisedProcess`, which starts and restarts the child processes of a local development
+ * cluster.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';

@@ -198,8 +198,8 @@ describe('tree commands: value history', () => {
     const set = (...args: string[]) => outputLines('set', path, ...args);
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());
-    // Overwrite the value from a different client, so that the test does not have to wait for the
-    // old value to enter the value history.
+    // Use a second client for the overwrite. The old value is then added to the node's history
+    // immediately, so the test does not have to wait.
     await set('{\n"rps": 1\n}', '--create', '--reason', 'first guess');
     const written = await client.set(path, '{\n"rps": 2\n}');
     const readHistory = async () => JSON.parse((await runTree('history', path, '-o', 'json')).out);

@@ -24,7 +24,10 @@ const RESTART_ORDERS = [
   ['r2', 'r3', 'r1'],
   ['r1', 'r3', 'r2'],
 ];
-/** Long enough for three members to start on a machine that is busy with other tests. */
+/**
+ * Session timeout, long enough for sessions to survive while three members restart on a busy test
+ * machine.
+ */
 const SESSION_MS = 30_000;
 
 async function restartAll(cluster: TestCluster, order: readonly string[]): Promise<void> {

@@ -1,4 +1,7 @@
-/** A request to the Consul adapter from a process that resets its connection at once. */
+/**
+ * Tests how the Consul adapter handles a request from a client that resets its TCP connection
+ * immediately after sending it.
+ */
 import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
@@ -11,8 +14,8 @@ test('a Consul request whose connection is reset before accept has no source add
   const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
   const resetScript = `const socket = require('node:net').connect(${new URL(consul.base).port}, '127.0.0.1');
     socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
-  // The member runs in this process, so it accepts no connection until the child process has
-  // exited.
+  // Run the client synchronously. That blocks the member, which runs in this process, so the
+  // connection is already reset when the member accepts it.
   execFileSync(process.execPath, ['--eval', resetScript]);
   const codes = () =>
     requestMetricSpy.mock.calls

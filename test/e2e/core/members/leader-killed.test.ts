@@ -20,8 +20,8 @@ import { WriteLoad } from '../../../support/write-load.js';
 const REGISTERED_CLIENTS = 6;
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 /**
- * Longest write pause that correctness allows: well within the 10 s session timeout. The reported
- * measurements show the actual failover time.
+ * Longest acceptable pause in writes during a leader failover, chosen to stay below the 10 s
+ * session timeout. Actual failovers are much shorter; the test reports their duration.
  */
 const GAP_MS_MAX = 8_000;
 /** How long to keep measuring after a fault, before anything else disturbs the cluster. */
@@ -34,7 +34,10 @@ let client: Client;
 let catalog: LiveInstances;
 const cleanups: (() => Promise<void>)[] = [];
 
-/** All faults share one cluster, which must have recovered fully from the earlier ones. */
+/**
+ * Starts one cluster for all tests in this file, so each test also checks that the cluster has
+ * recovered from the previous test's fault.
+ */
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   cluster = await TestCluster.start({ onEnd });

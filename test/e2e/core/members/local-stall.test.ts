@@ -29,8 +29,8 @@ const createHello = (name: string): PeerHello => {
 const PEER_HELLO = Buffer.concat([PREFACE, helloFrame(createHello('b'))]);
 
 /**
- * Script for a fake peer. It writes the greeting on each connection, and writes the response
- * whenever it receives data.
+ * Script for a fake peer process. It sends a fixed greeting on each new connection, and a fixed
+ * response whenever it receives data. Both are passed as hex arguments.
  */
 const FAKE_PEER_SCRIPT = `
 const [port, first, answer] = process.argv.slice(1);

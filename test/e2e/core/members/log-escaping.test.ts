@@ -1,4 +1,4 @@
-/** The JSON log of a member escapes control characters. */
+/** Tests that a member's JSON log output escapes control characters. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,6 @@
-/** Members accept certificates issued by openssl and reject forged names in them. */
+/**
+ * Tests that members accept certificates issued by openssl, and ignore forged member names in them.
+ */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';

@@ -1,7 +1,6 @@
 /**
- * Tests peer failure detection with real processes that die, hang or refuse connections: the
- * probe's result for each, and the event that the transport then reports. The child processes are
- * plain scripts and are killed through their handles.
+ * Tests peer failure detection against real processes that die, hang or refuse connections. Checks
+ * the result of the TCP liveness probe and the peer-down event that the transport reports.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';

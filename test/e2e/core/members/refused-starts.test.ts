@@ -127,7 +127,8 @@ test('C17: a member with a wiped data directory refuses to start, and the other 
   await Promise.all(['r1', 'r3'].map((name) => cluster.untilReady(name)));
   expect(await client.members()).toHaveLength(3);
 
-  // A second start is rejected too, so the process never acts as its former member identity.
+  // Restarting the wiped member fails too, although its data directory is no longer empty. It must
+  // never rejoin under its old member ID.
   expect(readdirSync(dataDir)).not.toEqual([]);
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);

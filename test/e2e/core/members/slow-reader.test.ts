@@ -1,7 +1,7 @@
 /**
- * Tests that a slow client affects only itself. When it resumes reading, a raw watch receives a
- * resync snapshot and a subscription receives the latest state of each instance. The member's
- * memory stays bounded, and other watchers are notified as promptly as before.
+ * Tests that a slow client affects only itself. When it resumes reading, a tree watch receives a
+ * snapshot in place of the missed events, and a service subscription receives the latest state of
+ * each instance. The member's memory stays bounded, and other watchers are not delayed.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +22,10 @@ const PER_SECOND = scaled(500, 2_500);
  * history fills up quickly.
  */
 const HISTORY_BYTES = scaled(8 * 1024 * 1024, HISTORY_BYTES_MAX);
-/** Padding per change, chosen so that all changes together exceed the event history. */
+/**
+ * Bytes of padding in each write, chosen so that the test's writes together overflow the member's
+ * watch event history.
+ */
 const PADDING_BYTES = Math.ceil((1.3 * HISTORY_BYTES) / CHANGES);
 const SERVICE = 'slow';
 /**
@@ -139,8 +142,8 @@ test('slow readers get a resync snapshot or coalesced changes, while other watch
   // count it as one of the changes.
   expect((await reader.list(`/services/${SERVICE}`)).nodes).toHaveLength(INSTANCES);
   const latenciesMs = recordLatencies(reader);
-  // In a full-length run, write as many changes as the slow readers will miss, so that the member's
-  // event history is already full when the baseline is measured.
+  // Warm up before measuring the baseline. A full-length run writes enough changes to fill the
+  // member's event history, so that its growth is not attributed to the slow readers.
   const warmupChanges = scaled(300, CHANGES);
   await writeChanges(writer, warmupChanges);
   await until(() => latenciesMs.length === warmupChanges, 'every change is delivered');

@@ -76,7 +76,10 @@ test.each(blocksInLanguage('sh'))(
   30_000,
 );
 
-/** Pairs of a text that identifies an example program and the output expected from it. */
+/**
+ * Expected output of each example program in the guide, paired with a substring that identifies the
+ * program.
+ */
 const EXPECTED_OUTPUTS = [
   ['isPanic', /^LIVE p2c(-ewma)? normal\nw1 UP CLOSED 0 0 false 1\n$/],
   ['instrument(', /^rollcall_client_requests_total\{service="web",result="ok"\} 1\n$/],

@@ -37,7 +37,8 @@ test('--node fails with an explanation, without a fallback, when the version can
 });
 
 test('--node accepts the path of an executable only if it is Node.js', async () => {
-  // The requested Node.js receives the remaining arguments and rejects them.
+  // The script reruns itself under the Node.js given by the first `--node`. That run rejects the
+  // second, invalid `--node`, which shows that the rerun happened.
   const args = ['--node', process.execPath, '--node', 'latest'];
   const expectedOutput = `node   ${process.versions.node}\ntest: --node needs a version`;
   await expect(run(process.execPath, [SCRIPT, ...args])).rejects.toMatchObject({

@@ -1,6 +1,6 @@
 /**
- * Checks that the planted bugs (mutations) still apply to the current code.
- * `node test/tools/planted-bugs.mjs` verifies that each one is detected.
+ * Checks that the patches used for mutation testing ("planted bugs") still apply to the current
+ * code. `node test/tools/planted-bugs.mjs` separately verifies that the tests detect each mutation.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,10 +14,13 @@ interface PlantedBug {
   readonly rule: string;
   readonly bug: string;
   /**
-   * Number of simulator seeds within which the bug must be detected. Alternatively, `world` names
-   * the Raft model that exposes it.
+   * Maximum number of simulator seeds that may be needed to detect this mutation. Unset if the
+   * model checker detects it instead.
    */
   readonly seedsMax?: number;
+  /**
+   * Name of the Raft model-checker scenario that detects this mutation, if the simulator does not.
+   */
   readonly world?: string;
   readonly edits: readonly {
     readonly file: string;

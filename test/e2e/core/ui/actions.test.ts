@@ -116,8 +116,8 @@ test('live updates keep the scroll position, selection and focus in the instance
       `[scrollY, String(getSelection()), document.activeElement.innerText, document.querySelector('tr.opened').getBoundingClientRect().top]`,
     );
   const before = await readViewState();
-  // A freshly sorted list would put DOWN instances first, so the new rows would shift the existing
-  // ones.
+  // Register the new instances as DOWN, which sorts first. If the UI re-sorted the list on a live
+  // update, the existing rows would move.
   const changed = ids.slice(0, 5).map((id) => `m0${id}`);
   for (const id of changed) await client.register('crowd', { port: 80, state: 'DOWN' }, { id });
   await page.getByRole('button', { name: '5 new' }).waitFor();

@@ -24,7 +24,10 @@ function createTempDir(): string {
   return dir;
 }
 
-/** The line about the ZooKeeper listener, without `port` and the suggested free port. */
+/**
+ * Returns the output line about the ZooKeeper listener, with `port` and the suggested free port
+ * redacted for a snapshot.
+ */
 function zooKeeperLine(lines: readonly string[], port: number): string {
   const line = lines.find((candidate) => candidate.includes('ZooKeeper')) ?? '';
   return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
@@ -42,8 +45,8 @@ test('members of a local cluster are assigned ports 10 apart', () => {
 });
 
 /**
- * Occupies a port and returns it, retrying until all other ports of the same plan are free. Tests
- * that run in parallel also occupy ports.
+ * Occupies a port that a three-member local cluster would need, and returns it. Retries until that
+ * cluster's other ports are all free, because tests that run in parallel also occupy ports.
  */
 async function occupyIsolatedPort(): Promise<number> {
   for (;;) {

@@ -169,7 +169,10 @@ test('mirrored instances stay registered while the source is unreachable, even a
   await waitForIds(target, 'old-one,old-two');
 });
 
-/** Creates a scripted source registry. `follow` receives the number of previous attempts. */
+/**
+ * Creates a fake registry for the mirror to read from. `follow` is called for each watch attempt
+ * with the number of previous attempts, and yields the instance lists.
+ */
 function createFakeSource(
   follow: (attempt: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
 ): MirrorSource {

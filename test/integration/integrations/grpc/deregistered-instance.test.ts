@@ -15,7 +15,10 @@ import {
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
-/** Initial reconnect backoff of grpc-js and of the health watch. */
+/**
+ * Initial reconnect backoff, both of grpc-js channels and of the client-side `grpc.health.v1` Watch
+ * call.
+ */
 const BACKOFF_MS = 250;
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {

@@ -96,7 +96,8 @@ describe('instance selection', () => {
       expect(results.filter(({ status }) => status !== 'rejected')).toEqual([]);
       expect(await fetchServerName(dispatcher)).toBe('a');
     }
-    // The extra discovery is the one that the test itself opened.
+    // Expect one more open service discovery than the dispatcher's limit, because the test fixture
+    // has opened one itself.
     await until(
       () => countDiscoveries() === DISPATCHER_SERVICES_MAX + 1,
       'unused discoveries are closed',

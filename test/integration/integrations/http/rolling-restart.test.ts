@@ -21,14 +21,14 @@ beforeEach(async () => {
 
 afterEach(() => world[Symbol.asyncDispose]());
 
-/** Echoes the request body after a short delay. It cannot detect duplicate requests. */
+/** Request handler that echoes the request body after a random delay of up to 5 ms. */
 const echoHandler: RequestHandler = (incoming, response) => {
   void text(incoming).then((body) => setTimeout(() => response.end(body), Math.random() * 5));
 };
 
 /**
- * Runs five instances in sequence, each replacing the previous one, while calling the given
- * function continuously. Returns the failures.
+ * Performs a rolling restart through five instances, each replacing the previous one, while calling
+ * `sendRequest` continuously. Returns the failures.
  */
 async function restartUnderLoad(sendRequest: () => Promise<string>): Promise<readonly string[]> {
   const failures: string[] = [];

@@ -85,7 +85,8 @@ describe.each(Object.keys(APPS))('%s', (name) => {
     const slowResponse = fetch(new URL('/slow', runningServer.url));
     await slowHandler.started;
     const stopped = runningServer.stop();
-    // The server still accepts requests, because callers may not have been notified yet.
+    // A draining server still accepts requests, because clients may not have learned about the
+    // drain yet.
     const responseWhileDraining = await fetch(runningServer.url);
     expect([responseWhileDraining.status, responseWhileDraining.headers.get('connection')]).toEqual(
       [200, 'close'],

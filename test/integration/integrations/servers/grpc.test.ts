@@ -127,7 +127,7 @@ test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon 
   expect(await checkHealth(health, '')).toBe('NOT_SERVING');
   expect(statuses).toEqual(['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
   await Promise.all([stopped, watchEnded]);
-  // Shutdown did not wait for the open health watch.
+  // Verify that shutdown did not wait for the open health watch stream.
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 

@@ -11,7 +11,10 @@ import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 
 /** Long enough for a member to run several rounds of health checks. */
 const SEVERAL_CHECK_ROUNDS_MS = 2_500;
-/** Any client can claim to be a mirror, and so write the reserved tag. */
+/**
+ * Tags that mark an instance as mirrored from another registry. Any client can set them, which lets
+ * it also set the reserved Consul metadata tag.
+ */
 const MIRROR_TAGS = { [MIRRORED_FROM]: 'forged' };
 
 let consul: ConsulHarness;
@@ -27,8 +30,8 @@ test('a forged Consul check tag does not make a member change the state of other
   const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
   const [original] = (await consul.client.instances('forged')).instances;
-  // The original session is still alive, but another client takes over the ID and copies the
-  // original's metadata tag.
+  // While the original instance's session is still alive, register another instance under the same
+  // ID with a copy of its Consul metadata tag.
   const tags = { ...MIRROR_TAGS, [CONSUL_METADATA_TAG]: original!.tags[CONSUL_METADATA_TAG]! };
   await consul.client.register(
     'forged',

@@ -97,8 +97,8 @@ it('a client that ends its streams without an error starts the grace period of e
     head.writeUInt32BE(body.length, 1);
     call.end(Buffer.concat([head, body]));
   }
-  // Losing three instances at once triggers self-preservation, so they stay listed as suspects
-  // without their sessions.
+  // Count only instances that are not flagged as suspect. When three instances are lost at once,
+  // the cluster keeps them listed, flagged as possibly still alive.
   const countLiveInstances = async () => {
     const { instances } = await harness.call(services.Catalog.Instances, { service: 'g' });
     return instances.filter(({ suspect }) => !suspect).length;

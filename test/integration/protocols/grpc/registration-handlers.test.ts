@@ -1,6 +1,6 @@
 /**
- * Tests stream-bound registrations, and how many sessions they leave behind when the cluster is
- * unavailable or the instance ID is taken.
+ * Tests `Catalog.RegisterStream`, which keeps an instance registered while the stream is open, and
+ * checks that it leaks no sessions when the cluster is unavailable or the instance ID is taken.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';

@@ -77,8 +77,8 @@ test('unread unary responses use bounded memory, do not block writes, and all ar
   const get = codec('GetRequest').encode({ path: '/heavy' });
   const calls = Array.from({ length: 100 }, () => startCall('/rollcall.v1.Tree/Get', get));
   await new Promise((resolve) => calls[0]!.once('response', resolve));
-  // Later calls on the same connection still get responses. Once they do, the member has processed
-  // the earlier reads.
+  // Send writes on the same connection and wait for them. This shows that they are not blocked, and
+  // ensures that the member has processed the earlier reads.
   const create = codec('CreateRequest').encode({ path: '/beside' });
   for (let i = 0; i < 20; i++) {
     const writeCall = startCall('/rollcall.v1.Tree/Create', create);

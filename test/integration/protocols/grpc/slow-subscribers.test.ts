@@ -174,8 +174,8 @@ it('subscribers that never read delay another subscriber’s snapshot only brief
 });
 
 /**
- * Creates two subscribers that read a snapshot of a service with a traffic split and then stop
- * reading.
+ * Sets a traffic split on a service, and returns two subscribers to it that stop reading after the
+ * first messages.
  */
 async function stallSubscribersUnderSplit(service: string, backlog: { total: number }) {
   await register(service, 'a', 1);

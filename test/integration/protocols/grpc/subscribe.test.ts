@@ -93,7 +93,8 @@ describe('service settings', () => {
   });
 });
 
-// An instance with weight 0 moves the subscribers of its service to the shared effective view.
+// Runs with weights 1 and 0, because an instance with weight 0 makes the member serve subscribers
+// through a different code path, which applies routing.
 describe.each([1, 0])(
   'a subscriber that stops reading, with a lowest weight of %i',
   (lowestWeight) => {
@@ -169,8 +170,8 @@ describe('a service of 20 000 instances', () => {
     // The member caches the services of earlier tests for a while, each with a watch.
     const cachedWatches = harness.member.service.status().watches;
     const stream = harness.stream();
-    // The test sends no heartbeats, so use the maximum timeout. If the session expired, its
-    // instances would stay as suspects.
+    // Use the maximum session timeout, because the test sends no heartbeats. If the session
+    // expired, its instances could stay listed as possibly alive instead of being removed.
     const open = { secret: Buffer.alloc(16, 5), timeoutMs: SESSION_TIMEOUT_MS_MAX };
     stream.send({ operations: [{ id: INSTANCE_COUNT + 1, open }] });
     await stream.response(INSTANCE_COUNT + 1);

@@ -49,7 +49,8 @@ describe('a renewed TTL registration', () => {
       for (let i = 0; i < 30; i++)
         expect((await call(Catalog.RegisterTtl, request)).instance).toEqual(instance);
     });
-    // The leader may append its own digest markers during this time.
+    // Allow up to two entries, because the leader periodically appends its own entries to compare
+    // state hashes between members.
     expect(entriesWritten).toBeLessThanOrEqual(2);
   });
 

@@ -245,8 +245,8 @@ test('random requests get responses that match the OpenAPI document, and the mem
     );
     expect(validation, `${verb} ${path}`).toMatchObject({ isValid: true });
   };
-  // This instance gets picked while the other one is drained, and it provides the session for the
-  // session routes.
+  // Register a second instance, so that one can still be picked while instance `a` is drained. It
+  // also provides a session for the requests to the session routes.
   await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
   const { session } = (await http.request('/sessions')).body.sessions[0];
   for (const request of buildValidRequests(session)) await check(request);

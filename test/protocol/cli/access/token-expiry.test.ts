@@ -1,6 +1,6 @@
 /**
  * Tests expiring tokens: which ones are reported, to whom and where, and how `rollcall why`
- * explains a departure caused by an expired token.
+ * explains that an instance was deregistered because its token expired.
  */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';

@@ -1,5 +1,6 @@
 /**
- * Tests that tab completion offers the names that a command accepts, including departed instances.
+ * Tests that tab completion offers the names that a command accepts, including recently
+ * deregistered instances.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Completion, lookUpLiveNames } from '../../../../src/cli/commands/completion.js';

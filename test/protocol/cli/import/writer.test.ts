@@ -33,7 +33,7 @@ function node(path: string, changes: Partial<PortableNode> = {}): PortableNode {
   return { path, data: Buffer.from(path), ...defaults, ...changes };
 }
 
-/** The nonzero counters of `tally`. */
+/** Returns the counters of the import statistics that are not zero. */
 function nonzeroCounts({
   outcomeCounts,
   ephemerals,

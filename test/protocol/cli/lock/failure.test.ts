@@ -1,6 +1,6 @@
 /**
  * Tests the exit codes of `rollcall lock`. Exit code 1 means only "the lock is held elsewhere", so
- * scripts that ignore it, such as a cron job that runs on every machine, miss no other failure.
+ * a script such as a cron job on every machine can ignore that code without hiding other failures.
  */
 import { expect, it, onTestFinished } from 'vitest';
 import {

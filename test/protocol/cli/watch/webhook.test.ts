@@ -26,8 +26,8 @@ const NOTICE: Notification = {
 const FAST_TIMING: WebhookTiming = { timeoutMs: 150, attempts: 4, backoffMs: 1, backoffMsMax: 4 };
 
 /**
- * Replaces the timeout of the current attempt. It fires only when the receiver hangs, so that a
- * busy test machine cannot make other attempts time out.
+ * Stands in for the timeout signal of the current webhook attempt. It fires only when the receiver
+ * hangs, so that a busy test machine cannot make other attempts time out.
  */
 let attemptTimeout: AbortController;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 /**
- * Tests the web UI's view streams: open browser tabs cost a member very little, and none can make
- * it buffer data that the tab does not read.
+ * Tests the event streams that push page data (views) to the web UI. Open browser tabs must cost a
+ * member very little, and a tab that stops reading must not make the member buffer data.
  */
 import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
@@ -17,7 +17,9 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-/** An open browser tab that is subscribed to a view. */
+/**
+ * Simulates an open browser tab that subscribes to updates of a view (the data for one UI page).
+ */
 class BrowserTab {
   readonly tags: string[] = [];
   readonly events: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Tests the view cache: an expensive view costs a member the same, however many clients request it
- * while it is being computed.
+ * Tests the cache of views (the data for web UI pages). An expensive view is computed only once,
+ * however many clients request it during the computation.
  */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';

@@ -41,8 +41,9 @@ async function send(method: string, path: string, body?: object | string): Promi
 }
 
 /**
- * Registers an instance with a long TTL. Self-preservation keeps instances that time out together,
- * so only the instance under test may time out.
+ * Registers an instance with a long TTL so that it does not expire during the tests. If several
+ * instances timed out together, self-preservation (the guard against mass expiry) would keep them
+ * registered.
  */
 const register = (serviceAndId: string, tags: object = {}) => {
   const [service, id] = serviceAndId.split('/');
@@ -126,8 +127,8 @@ test('an instance that deregistered and registered again is listed as departed, 
     `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(instances).toHaveLength(1);
-  // Its second registration is the newest event, although other instances registered before it
-  // deregistered.
+  // The re-registration of back/a must be the newest event, even though other instances registered
+  // earlier.
   const latestEventKind = async () => (await fetchView('events', 'kind=instances')).events[0]!.kind;
   await refreshUntil(harness, async () => expect(await latestEventKind()).toBe('joined'));
 });

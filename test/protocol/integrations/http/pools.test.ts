@@ -1,6 +1,6 @@
 /**
- * Tests connection pools that are retired with requests in flight, and the limit on how many may
- * keep draining.
+ * Tests HTTP connection pools that are retired (their instance left or changed) with requests in
+ * flight, and the limit on how many retired pools may stay open.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Instance } from '../../../../src/client/index.js';

@@ -1,6 +1,6 @@
 /**
- * Tests the client metrics: what a scrape reports about discovery views and about the calls made
- * through them.
+ * Tests the Prometheus metrics that the SDK exports about discovery views (a client's live lists of
+ * service instances) and about the calls made through them.
  */
 import { readFileSync } from 'node:fs';
 import { Counter, Registry } from 'prom-client';
@@ -25,7 +25,10 @@ afterAll(() => cluster.close());
 
 let serviceCount = 0;
 
-/** Creates a new service with instances that have the given IDs, and returns a view of it. */
+/**
+ * Registers a new service with one instance per given ID, and returns a Discovery that tracks those
+ * instances.
+ */
 async function createView(
   ids: readonly string[],
   options: DiscoverOptions = {},
@@ -171,7 +174,8 @@ test("client metrics report the view's state, its age and the number of instance
   const { service } = discovery;
   await client.register(service, { address: '127.0.0.1', port: 9 }, { id: 'c', state: 'STARTING' });
   for await (const { instances } of discovery) if (instances.length === 3) break;
-  // Polled, because a stall of the process makes the view stale until the next confirmation.
+  // Poll, because a process stall marks the instance list as stale until the server next confirms
+  // that it is current.
   await expect
     .poll(() => scrape(registry, discovery))
     .toEqual(

@@ -107,8 +107,8 @@ describe('a valid JWT', () => {
 });
 
 /**
- * Returns the detailed reason, which is meant for the log. A client sees it only if its token has a
- * valid signature.
+ * Returns the detailed reason why a JWT was rejected, as written to the member's log. A client sees
+ * this reason only if its token has a valid signature.
  */
 const failureReason = (failure: unknown) => String((failure as Error).cause ?? failure);
 
@@ -174,8 +174,8 @@ describe('an invalid JWT', () => {
     async (_, createToken, expectedReason) => {
       const failure = await authenticator.identify(await createToken());
       expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
-      // The reasons in the table come from the JWT library. Rollcall's own reasons are checked by
-      // snapshot.
+      // Rows with an expected reason match a message from the JWT library. Rows without one produce
+      // Rollcall's own message, which is checked by snapshot.
       if (expectedReason === undefined)
         expect(redact(failureReason(failure), { issuer: issuer.url })).toMatchSnapshot();
       else expect(failureReason(failure)).toContain(expectedReason);
@@ -213,7 +213,10 @@ test('after the issuer rotates its key, the new key is accepted and the withdraw
   expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
-/** `kid` is optional, and some issuers leave it out. */
+/**
+ * JWT header override that omits the key ID (`kid`), which is optional and which some issuers leave
+ * out.
+ */
 const WITHOUT_KID = { kid: undefined };
 
 test('a JWT without a kid is accepted if any key of its issuer signed it', async () => {

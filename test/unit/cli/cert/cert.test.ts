@@ -3,7 +3,7 @@
  * private, and never overwrites a CA. The tests run the real commands in a temporary directory and
  * validate the files with Node.
  */
-// This import must come first, because the library that parses X.509 extensions depends on it.
+// Import this polyfill first, because the library that parses X.509 extensions depends on it.
 import 'reflect-metadata';
 import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';

@@ -23,7 +23,7 @@ const unresponsiveClient = {
 
 it.each([
   [5_000, 5_000],
-  // A short timeout is extended to leave enough time for one response.
+  // A short timeout is extended, to leave the cluster enough time to say who holds the lock.
   [1_000, 2_500],
 ])(
   'lock --timeout of %i ms fails with TIMEOUT after %i ms when the cluster is unresponsive',

@@ -9,7 +9,10 @@ import {
   validateReachability,
 } from '../../../../src/cli/member/config/settings.js';
 
-/** What is said of a member with these settings. */
+/**
+ * Returns the warning that peers cannot reach a member with these settings, or undefined if they
+ * can.
+ */
 function getReachabilityError(values: Readonly<Record<string, unknown>>): string | undefined {
   const mergedValues = { name: 'r2', 'data-dir': 'r2', insecure: true, ...values };
   const settings = Object.entries(mergedValues).map(([name, value]) => [

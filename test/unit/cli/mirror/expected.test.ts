@@ -28,7 +28,8 @@ test('instances that are missing after a reconnect to the source registry get ti
   const expected = new DesiredInstances(specsWithIds('a', 'b', 'c'));
   expected.replace(specsWithIds('a'), { ...NO_GRACE, isFirst: true, nowMs: 1_000 });
   expect([listIds(expected), expected.retained]).toEqual(['a,b,c', 2]);
-  // A later listing neither extends nor ends the waiting period.
+  // A later instance list from the source neither extends nor ends the grace period of instances
+  // that are still missing.
   expected.replace(specsWithIds('a', 'c'), { ...NO_GRACE, nowMs: 2_000 });
   expect([listIds(expected), expected.expireMissing(2_000)]).toEqual([
     'a,c,b',

@@ -143,8 +143,8 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
       const [picks, trials, total] = [weightedPicks(weights), 50_000, 1451];
       const counts = countPicks(createPicker(name, picks, Number.POSITIVE_INFINITY), trials);
       for (const [id, weight] of Object.entries(weights)) {
-        // Ring points are placed pseudo-randomly, so ring-hash shares are off by a few percent
-        // more.
+        // Allow a larger deviation for ring-hash: its ring points are placed pseudo-randomly, so
+        // its traffic shares are off by a few percent.
         const maxDeviations = name === 'ring-hash' ? 10 : 4.5;
         expect(zScore(counts.get(id)!, trials, weight / total)).toBeLessThan(maxDeviations);
       }
@@ -158,8 +158,8 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
 );
 
 /**
- * Excludes `ring-hash`, which starts each pick at a random point on its ring, and `round-robin`,
- * which ignores weights.
+ * Checks that the first picks of new clients follow the weights. Skips `ring-hash`, whose ring only
+ * approximates the weights, and `round-robin`, which ignores them.
  */
 describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-hash'))(
   '%s with many clients that each send few requests',

@@ -87,9 +87,9 @@ describe('p2c-ewma', () => {
     recordLatency(picks.slice(1), 99);
     const picker = createEwmaPolicy().createPicker(picks);
     expect(countPicks(picker, 50)).toEqual(new Map([['quick', 50]]));
-    picks[0]!.load.active = 12; // 9 × 13 > 100 × 1
+    picks[0]!.load.active = 12; // The fast instance now costs 9 ms × 13 requests, more than the slow one's 100 ms × 1.
     expect(countPicks(picker, 20)).toEqual(new Map([['slow', 20]]));
-    picks[0]!.load.active = 10; // 9 × 11 < 100 × 1
+    picks[0]!.load.active = 10; // The fast instance now costs 9 ms × 11 requests, less than the slow one's 100 ms × 1.
     expect(countPicks(picker, 20)).toEqual(new Map([['quick', 20]]));
   });
 
@@ -97,7 +97,7 @@ describe('p2c-ewma', () => {
     const picks = recordLatency(weightedPicks({ heavy: 400, light: 100 }), 10);
     picks[0]!.load.active = 2;
     const picker = createEwmaPolicy().createPicker(picks);
-    // When both draws select the light instance, it is picked regardless of cost.
+    // The low-weight instance still gets a few picks: it wins whenever both random draws select it.
     expect(countPicks(picker, 90).get('light') ?? 0).toBeLessThan(10);
     picks[0]!.load.active = 5;
     expect(countPicks(picker, 90)).toEqual(new Map([['light', 90]]));

@@ -68,8 +68,7 @@ describe('round robin', () => {
       let previousList: readonly string[] = [];
       for (const [list, pickCount] of sequence) {
         const picker = policy.createPicker(lists.fromEntries(list.map((id) => [id, 1])));
-        // An instance that was absent or has just been added waits until the round reaches its
-        // position.
+        // Do not expect a pick in this round for an instance that is absent or has just been added.
         for (const pickedIds of pickedSinceLastTurn.values()) {
           for (const id of ids)
             if (!list.includes(id) || !previousList.includes(id)) pickedIds.add(id);

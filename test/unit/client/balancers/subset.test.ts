@@ -1,6 +1,6 @@
 /**
- * Tests subsetting: how evenly callers spread over servers, how much a list change moves, and how
- * unhealthy instances are replaced.
+ * Tests subsetting, where each client calls only a few of a service's instances: how evenly clients
+ * spread over servers, how little a list change moves, and how unhealthy instances are replaced.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests call admission in the health tracker of one view: per-instance circuit breakers, the
- * service-wide breaker, and concurrency limits.
+ * Tests which calls a client's health tracker allows for one service, based on per-instance circuit
+ * breakers, the service-wide breaker and concurrency limits.
  */
 import { describe, expect, test } from 'vitest';
 import {

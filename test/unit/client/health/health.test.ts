@@ -1,6 +1,6 @@
 /**
- * Tests the health tracker of one view: how call results, list updates and time decide which
- * instances are usable.
+ * Tests the client's health tracker for one service: how call results, instance list updates and
+ * time decide which instances are usable.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ describe('an ejected instance', () => {
       slowStartFactor: 1,
     });
     expect(health.version).toBeGreaterThan(initialVersion);
-    // A success-rate sweep runs in the meantime and finds no outlier.
+    // The periodic success-rate check runs before the ejection ends and finds no outlier.
     expect(health.nextDueMs()).toBe(11_000);
     health.tick(11_000);
     expect(health.nextDueMs()).toBe(31_000);

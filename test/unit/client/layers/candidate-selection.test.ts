@@ -1,5 +1,6 @@
 /**
- * Tests which candidates reach the picker: failover tiers, panic mode, zones and unusual weights.
+ * Tests which instances the load balancer may choose from, given failover tiers, panic mode (too
+ * few instances are healthy, so unhealthy ones are used too), zones and unusual weights.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -39,7 +40,8 @@ function candidate(
 }
 
 /**
- * Builds candidates from shorthand names: "a!" is unhealthy, "a?" is a suspect, and "a?!" is both.
+ * Builds candidates from shorthand names: "a!" is unhealthy, "a?" is suspect (it has missed its
+ * heartbeats), and "a?!" is both.
  */
 function parseCandidates(...names: string[]): Candidate[] {
   return names.map((name) => {

@@ -1,6 +1,6 @@
 /**
- * Tests how zone-aware routing divides load between the local zone and remote zones, including
- * against an independent version of the formula.
+ * Tests how zone-aware routing divides load between the local zone and remote zones, with examples
+ * and against a separate implementation of the load-sharing formula.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Tests the cleanup of picks for which grpc-js never starts a call and gives no notification. */
+/**
+ * Tests the cleanup of load balancer picks (selected instances) for which grpc-js never starts a
+ * call and gives no notification.
+ */
 import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
 import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';

@@ -1,6 +1,6 @@
 /**
- * Tests the wait helpers: they return on time and leave no timer behind. Uses timers that the test
- * fires by hand.
+ * Tests the sleep and timeout helpers: they return on time and leak no timer. The tests fire the
+ * timers manually.
  */
 import { expect, test } from 'vitest';
 import { sleep as virtualSleep, withTimeout } from '../../../../src/lib/time/timeout.js';

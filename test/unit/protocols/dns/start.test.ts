@@ -19,8 +19,8 @@ import {
 beforeEach(useVirtualTimers);
 
 /**
- * Sets up a DNS handler on a member that no leader has confirmed yet. The test delivers the watch
- * events by hand.
+ * Sets up a DNS handler on a member that is still starting and has not heard from a leader. The
+ * test delivers the catalog's watch events manually.
  */
 function setUpStartingMember() {
   const context = createFakeMemberContext({ confirmationAgeMs: Number.POSITIVE_INFINITY });

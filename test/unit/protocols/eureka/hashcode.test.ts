@@ -5,8 +5,9 @@ import { encodeApplications, type Format } from '../../../../src/protocols/eurek
 import { instance } from '../../../support/instance.js';
 
 /**
- * The expected alphabetical order differs from this order, from its reverse, and from the order by
- * count or by state.
+ * Instance states by service. They are listed so that only an alphabetical sort gives the expected
+ * hashcode: insertion order, its reverse, and sorting by count or by state all give a different
+ * one.
  */
 const STATES = {
   web: ['STARTING', 'UP', 'DOWN', 'UP'],

@@ -1,6 +1,6 @@
 /**
- * Tests the cache of encoded instances: it never returns the bytes of an earlier version of an
- * instance, and its size is bounded.
+ * Tests the cache of protobuf-encoded service instances: it never returns stale bytes after an
+ * instance changes, and its size is bounded.
  */
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../../src/codec/instance.js';

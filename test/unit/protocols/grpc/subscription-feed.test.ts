@@ -22,7 +22,10 @@ function encodeTestInstance(id: string, weight: number): Uint8Array {
   return encodeInstance(spec({ id, weight, zone: weight % 2 === 0 ? 'even' : 'odd' }));
 }
 
-/** The nodes of one service, changed one at a time by the test. */
+/**
+ * Fake service that holds instance nodes and produces a watch event for each change that the test
+ * makes.
+ */
 class FakeService {
   readonly nodes = new Map<string, TreeNode>();
   revision = 0;
@@ -142,8 +145,8 @@ describe('a subscriber of any speed', () => {
 
 describe('a filtered subscriber that resumes from a revision', () => {
   /**
-   * Returns the changes received for one instance that alternates between zones. It matches the
-   * filter when its weight is even.
+   * Returns the changes that a subscriber filtering on zone "even" receives for one instance. Each
+   * update moves the instance between the zones "odd" and "even".
    */
   function collectChanges(
     actions: readonly ('change' | 'leave')[],

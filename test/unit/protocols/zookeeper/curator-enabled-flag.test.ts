@@ -1,6 +1,6 @@
 /**
  * Tests which instances ZooKeeper clients see with Curator's `enabled` flag set after any sequence
- * of changes, and how often the service is loaded for that.
+ * of changes, and how often the adapter loads a service's instances to compute the flag.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -113,8 +113,8 @@ class Fixture {
   }
 
   /**
-   * The IDs that ZooKeeper clients see as enabled, and the endpoints that they should see as
-   * enabled.
+   * Returns the IDs of the instances that ZooKeeper clients see as enabled, and the endpoints that
+   * the routing rules say should be enabled.
    */
   get enabledState() {
     const enabledNodes = [...this.nodes.values()].filter((node) => {

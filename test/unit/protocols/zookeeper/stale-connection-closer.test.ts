@@ -1,6 +1,6 @@
 /**
- * Tests, check by check, when ZooKeeper clients are disconnected because their member has no
- * confirmed leader.
+ * Tests the periodic check that disconnects ZooKeeper clients when their member has lost contact
+ * with the leader.
  */
 import { expect, it } from 'vitest';
 import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/context.js';

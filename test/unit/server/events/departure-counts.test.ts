@@ -1,6 +1,6 @@
 /**
- * Goal: departure counters start at 0, and counts never move between service labels as services
- * come and go.
+ * Checks that the per-service counters of deregistered instances start at 0, and that counts never
+ * move between service labels as services come and go.
  */
 import { expect, test } from 'vitest';
 import { DepartureCounts } from '../../../../src/server/events/recent-events.js';

@@ -1,7 +1,8 @@
 /**
- * Checks that tools which parse ZooKeeper's four-letter commands can parse ours. `said.txt` holds
- * the responses of a real ZooKeeper server. Every line that the adapter prints must have the format
- * of a recorded line, in the same order; lines that the adapter cannot provide are omitted.
+ * Checks that tools which parse ZooKeeper's four-letter commands can parse the adapter's responses.
+ * `captures.txt` holds the responses of a real ZooKeeper server. Every line that the adapter prints
+ * must have the format of a recorded line, in the same order; lines that the adapter cannot provide
+ * are omitted.
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';

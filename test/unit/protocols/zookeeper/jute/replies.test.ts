@@ -1,6 +1,6 @@
 /**
  * Tests the ZooKeeper reply writer: bytes taken from it are never overwritten by later writes, and
- * every zxid fits.
+ * it can encode any safe integer as a zxid (transaction ID).
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

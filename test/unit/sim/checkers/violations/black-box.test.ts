@@ -17,7 +17,7 @@ const list = (path: string) =>
 
 const check = (path: string, version: number) => ({ kind: 'check', path, version }) as const;
 
-/** Creates a sample in which /a already exists before recording starts. */
+/** Creates a sample history in which /a already exists before recording starts. */
 function createSample(): SampleHistoryBuilder {
   const recording = new SampleHistoryBuilder();
   recording.apply(create('/a'));
@@ -115,7 +115,7 @@ it('the linearizability checker accepts NO_PARENT only until an unrecorded clien
   recording.apply(create('/a'));
   recording.change('a', create('/a/x'));
   expect(checkLinearizability(withOverlap(recording.history(), 0)).violations).toEqual([]);
-  // Once the parent has been observed, it must exist for every client.
+  // Once any client has observed the parent, a later NO_PARENT error is a violation.
   recording.change('b', create('/a/x'));
   const rejection = { type: 'failure', code: 'NO_PARENT', outcome: 'not-applied' } as const;
   const late = withOperation(withOverlap(recording.history(), 0), 4, { result: rejection });

@@ -1,6 +1,6 @@
 /**
- * Tests that each checker of the behavior between members detects its violation and reports none
- * for correct behavior.
+ * Tests the simulator's checkers of peer messages (leader stickiness, quorum checks, session
+ * expiry): each one detects its violation and accepts correct behavior.
  */
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';

@@ -213,7 +213,8 @@ it("the session checker detects a session read older than the session's own earl
   const { result } = inSession.operations[2]!;
   const corrupted = withOperation(inSession, 5, { result });
   expect(violatedRules(corrupted)).toEqual(['C4 minimum revision', 'I15 first in first out']);
-  // The minimum revision applies only to that session, so another client may read the older state.
+  // Monotonic reads are guaranteed only within one session, so another client may read the older
+  // state.
   expect(checkHistory(withOperation(corrupted, 5, { result, session: 0, client: 'v' }))).toEqual(
     [],
   );

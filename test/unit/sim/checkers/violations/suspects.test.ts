@@ -1,6 +1,7 @@
 /**
- * Tests that the checker of the suspect guarantees M1 to M5 reports each violation, and accepts the
- * same history when the leader acts in time. The tests act as the leader on a real state machine.
+ * Tests the simulator's checker of guarantees M1 to M5, which cover suspects (timed-out instances
+ * that may still be alive). It must report each violation, and accept the same history when the
+ * leader acts in time. The tests play the leader on a real state machine.
  */
 import { describe, expect, it } from 'vitest';
 import type {
@@ -118,7 +119,8 @@ describe('M1: only a timeout creates a suspect', () => {
 
   it('the M1 checker reports a suspect that survives a registration at its address', () => {
     const cluster = new Cluster().expire(['a'], 'unlisted');
-    // Another state machine applies the registration, so the suspect stays in the observed one.
+    // Apply the registration to a separate state machine, so that the checker sees it while the
+    // timed-out instance wrongly remains in the checked state.
     const body = register('billing', 'x', { address: 'a', isStatic: true });
     const { events } = new Driver().apply(body);
     const { revision } = cluster.driver.tree;
