@@ -53,7 +53,7 @@ async function startConsul(command: readonly string[]) {
 }
 
 test(
-  "rollcall mirror tracks a Consul's services, hands over migrated instances, and keeps the rest when Consul dies",
+  "rollcall mirror copies Consul's instances, drops the copy of one that registers directly, and keeps the rest when Consul dies",
   async (context) => {
     skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
     const sourceConsul = await startConsul(consul as readonly string[]);

@@ -66,7 +66,7 @@ async function untilVersionRaised(endpoint: string): Promise<void> {
   await until(isVersionRaised, 'the cluster version is raised', TIMEOUT_MS);
 }
 
-test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits without restart on the replaced disk', async (context) => {
+test("the systemd unit bootstraps a cluster, replaces a member whose disk is lost, and is not restarted when run on that member's old data", async (context) => {
   skipIfMissing(context, describeMissingLoopbackRange());
   const machines = await startMachines();
   const members = [1, 2, 3].map((number) => machines.start(number));

@@ -26,7 +26,7 @@ const PACKAGES = [
 const KEEP_ALIVE_MS = 5_000;
 const CHANGES = 5;
 
-test('requests and sseclient-py deliver each change before the next keep-alive', async (context) => {
+test("Python's requests and sseclient-py deliver each server-sent event without waiting for the next keep-alive", async (context) => {
   const dir = createWorkDir();
   onTestFinished(() => removeDir(dir));
   const { env, missing } = await installPython(dir, PACKAGES);

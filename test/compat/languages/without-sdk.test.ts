@@ -61,7 +61,7 @@ async function expectSurvivesLeaderKill(
   await other.close();
 }
 
-test('the Python examples register, keep a current instance list through a leader failure, and use the tree', async (context) => {
+test('the Python examples register, keep a current instance list through a leader failure, and read, write and watch nodes', async (context) => {
   const missingTools = describeMissingPythonTools();
   if (missingTools !== undefined) return skipMissing(context, missingTools);
   const { command, cwd } = buildPython(BLOCKS, createTestDir());

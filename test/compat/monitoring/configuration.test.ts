@@ -91,7 +91,7 @@ test("each alert's severity matches its hurts_users and act_now annotations", ()
   }
 });
 
-test('each alert states a first step and links to its own runbook section', () => {
+test('each Prometheus alert has a first_step annotation and links to its own runbook section', () => {
   const sections = read('docs/operations/runbook.md').match(/^## Rollcall\w+$/gm);
   expect(sections).toEqual(alerts.map(({ alert }) => `## ${alert}`));
   for (const { alert, annotations } of alerts) {

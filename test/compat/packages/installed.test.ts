@@ -163,7 +163,7 @@ test('fetch with the dispatcher and a separately installed undici reaches servic
   expect(await runToCompletion(clientOnlyProject, program)).toBe('hello\nhello');
 });
 
-test('a program that loads both packages installs one handler per signal, which closes the registrations of both', async () => {
+test('a program that loads both rollcall and rollcall-client gets one handler per signal, which deregisters the instances of both', async () => {
   const program = `
     import { createServer } from 'node:http';
     import * as client from 'rollcall-client';
@@ -176,7 +176,7 @@ test('a program that loads both packages installs one handler per signal, which 
   expect(await serverProcess.ended).toEqual([0, null]);
 });
 
-test('isRollcallError of each package recognizes errors thrown by the other package', async () => {
+test('isRollcallError from rollcall recognizes errors thrown by rollcall-client, and vice versa', async () => {
   const program = `
     import * as client from 'rollcall-client';
     import * as whole from 'rollcall';
@@ -188,7 +188,7 @@ test('isRollcallError of each package recognizes errors thrown by the other pack
   expect(await runToCompletion(fullProject, program)).toBe('true\ntrue');
 });
 
-test('the documents in both packages have no broken file links', async () => {
+test('the documentation shipped in the rollcall and rollcall-client packages has no broken file links', async () => {
   const brokenLinks = ['rollcall', 'rollcall-client'].flatMap((name) => {
     const packageDir = join(fullProject, 'node_modules', name);
     return [

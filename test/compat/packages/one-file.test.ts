@@ -45,7 +45,7 @@ function start(cwd: string, ...args: string[]) {
   return { output: () => output, ended, terminate: () => void child.kill('SIGTERM') };
 }
 
-test('the single executable runs three members with the web UI, registers a wrapped program, and leaves no files', async () => {
+test('the single executable runs three members with the web UI, registers a child process as an instance, and leaves no files behind', async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const base = await freeBasePort();

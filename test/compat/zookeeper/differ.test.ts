@@ -73,7 +73,7 @@ describe('differential test of Rollcall against a real ZooKeeper', () => {
   );
 
   test.each(AVOIDED_CASES)(
-    "the documented deviation $name still differs from ZooKeeper's behavior",
+    'the documented deviation "$name" is still real: Rollcall and ZooKeeper respond differently',
     async ({ steps }) => {
       expect(await differ.compare(steps)).toBeDefined();
     },

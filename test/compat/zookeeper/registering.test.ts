@@ -91,7 +91,7 @@ test.for(Object.entries(SERVERS))(
   },
 );
 
-test('kazoo does not see a server that timed out and is served as a suspect', {
+test('kazoo does not list a timed-out instance, although the SDK still lists it as possibly alive', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   skipIfMissing(context, SERVERS.kazoo!.missing());

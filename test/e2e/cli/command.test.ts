@@ -51,7 +51,7 @@ function isAlive(pid: number): boolean {
 }
 
 describe('a wrapped command', () => {
-  it('a wrapped command goes through STARTING, UP, DRAINING and deregistration, and `register` returns its exit code', async () => {
+  it('`rollcall register -- <command>` takes the instance through STARTING, UP, DRAINING and deregistration, and returns the command’s exit code', async () => {
     const watch = processes.start('watch', 'app');
     await waitForLine(watch, 'list');
     const registrar = processes.start(
@@ -75,7 +75,7 @@ describe('a wrapped command', () => {
     expect(types).toEqual(['list', 'join', 'change', 'change', 'leave']);
   });
 
-  it('a wrapped command exits when its `rollcall register` process is killed', async () => {
+  it('a child process started by `rollcall register` exits when `rollcall register` is killed', async () => {
     const script = 'echo pid $$; exec sleep 600';
     const registrar = processes.start('register', 'tmp', '--', 'sh', '-c', script);
     const line = await waitForLine(registrar, 'pid ');
@@ -85,7 +85,7 @@ describe('a wrapped command', () => {
     await expect.poll(() => isAlive(pid), { timeout: 4_000 }).toBe(false);
   });
 
-  it('a wrapped command that exits by itself is deregistered immediately', async () => {
+  it('`rollcall register` deregisters the instance immediately when its child process exits', async () => {
     const { code, out } = await processes.run(
       'register',
       'short',
@@ -121,7 +121,7 @@ describe('output', () => {
     expect(stderr).toEqual(mentioning('127.0.0.1:1', '127.0.0.1:2'));
   });
 
-  it('a closed stderr pipe of `rollcall register` does not stop the wrapped command', async () => {
+  it('`rollcall register` keeps its child process running when its own stderr pipe is closed', async () => {
     const registrar = processes.start('register', 'unheard', '--', 'node', '-e', SERVER_SCRIPT);
     registrar.child.stderr!.destroy();
     const wait = await processes.run('wait', 'unheard', '--timeout', '10s');
@@ -132,7 +132,7 @@ describe('output', () => {
 });
 
 describe('callers', () => {
-  it('`url`, `call` and `wait` return the instance’s URL, its response and matching exit codes', async () => {
+  it('`rollcall url` prints an instance’s URL, `call` prints its response, and `wait` returns once it is up or gone', async () => {
     const registrar = processes.start('register', 'api', '--', 'node', '-e', SERVER_SCRIPT);
     expect((await processes.run('wait', 'api', '--min', '1', '--timeout', '10s')).code).toBe(0);
     expect((await processes.run('url', 'api')).out).toMatch(/^http:\/\/127\.0\.0\.1:\d+\n$/);

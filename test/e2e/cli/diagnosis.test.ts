@@ -84,7 +84,7 @@ test(
 );
 
 test(
-  'the CLI lists a service’s callers, expensive requests, and peer warnings about a killed member',
+  'the CLI lists the clients that discover a service, the largest requests, and warnings about an unreachable member',
   async () => {
     await using client = connect(cluster.endpoints);
     await client.discover('web').ready({ min: 0 });
@@ -132,7 +132,7 @@ test(
 );
 
 test(
-  '`status --watch` prints one frame without a terminal, and exits on q in a terminal',
+  '`status --watch` prints the status once when stdout is not a terminal, and exits when q is pressed in a terminal',
   async (context) => {
     const { out, code } = await processes.run('status', '--watch', '500ms');
     expect(code).toBe(0);

@@ -69,7 +69,7 @@ describe('an --exec hook', () => {
     expect(readRuns().slice(1)).toEqual(expectedRuns);
   });
 
-  it('`watch --exec` runs with the new URLs when a traffic split changes the list', async () => {
+  it('`watch --exec` runs its command again when a traffic split moves all traffic to different instances', async () => {
     const versionOptions = (version: number) => ({
       id: `v${version}`,
       tags: { version: `${version}` },

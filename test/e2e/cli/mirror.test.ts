@@ -10,7 +10,7 @@ import { mentioning } from '../../support/errors.js';
 import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
-test('a standby mirror takes over when the active one is killed, and no instance is deregistered', async () => {
+test('a standby `rollcall mirror` process takes over when the active one is killed, and no mirrored instance is deregistered', async () => {
   const [sourceCluster, targetCluster] = await Promise.all([
     startTestCluster({ members: 1 }),
     startTestCluster({ members: 1 }),

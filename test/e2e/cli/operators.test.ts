@@ -209,7 +209,7 @@ describe('rollcall why', () => {
     `);
   });
 
-  it('`why` explains a takeover and notes that the instance kept its position', async () => {
+  it('`rollcall why` reports that a new registration took over an instance ID and kept its position in the join order', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
     const explanationLines = await until(async () => {
       const { departures, explanation } = await waitForWhy(
@@ -228,7 +228,7 @@ describe('rollcall why', () => {
     `);
   });
 
-  it('`why` reports that an instance came back, and lists its departures in JSON', async () => {
+  it('`rollcall why` reports that an instance registered again, and lists its earlier deregistrations in JSON', async () => {
     registrars.set('closed', register('closed', ports[0]!));
     const row = await waitForWhy('closed', ({ registered }) => registered);
     expect(redactExplanation(row.explanation[2])).toMatchInlineSnapshot(

@@ -88,7 +88,7 @@ async function driveWithHangingCommand(signal?: AbortSignal) {
   return { result, pid: Number(readFileSync(file, 'utf8')) };
 }
 
-test('without call reports, a successful --verify command advances each rollout step and receives the step’s details', async () => {
+test('a successful --verify command advances each rollout step even without traffic, and receives the step’s details in environment variables', async () => {
   const command = `echo $ROLLCALL_SERVICE $ROLLCALL_VERSION $ROLLCALL_WEIGHT $ROLLCALL_URLS >> ${file}`;
   await expect(start('--verify', command)).rejects.toMatchObject({ code: 0 });
   expect(await readRollout()).toMatchObject({ state: 'done', split: { weight: 100 } });
@@ -118,7 +118,7 @@ test('a --verify command that fails while the rollout is paused rolls it back', 
   expect(await lead('exit 1')).toMatchObject({ state: 'returned' });
 });
 
-test('failing call reports roll back a rollout during its --verify command, and the command is terminated', async () => {
+test('a high error rate reported by clients rolls back a rollout and terminates its running --verify command', async () => {
   await startRollout(client, service, PLAN);
   const { result, pid } = await driveWithHangingCommand();
   const caller = cluster.connect();
@@ -133,7 +133,7 @@ test('failing call reports roll back a rollout during its --verify command, and 
   expect(() => process.kill(pid, 0)).toThrow();
 });
 
-test('an interrupted rollout driver terminates its --verify command without a rollback, and its successor verifies again', async () => {
+test('interrupting a rollout terminates its --verify command without a rollback, and the step is verified again when the rollout continues', async () => {
   await startRollout(client, service, PLAN);
   const interrupt = new AbortController();
   const { result, pid } = await driveWithHangingCommand(interrupt.signal);
@@ -144,7 +144,7 @@ test('an interrupted rollout driver terminates its --verify command without a ro
   expect(await lead('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
 });
 
-test('a rollout started with --verify cannot be resumed, joined or driven without it', async () => {
+test('a rollout started with --verify refuses to continue when --verify is omitted', async () => {
   await startRollout(client, service, PLAN);
   await updateRollout(client, service, transitionTo('paused'));
   const rejection = { code: 1, message: mentioning('with --verify') };
@@ -166,7 +166,7 @@ test('--verify is rejected for a rollout that was started without it', async () 
   await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toThrow('without --verify');
 });
 
-test('the limits of `rollout start` are stored with the rollout', async () => {
+test('`rollout start` stores its latency and 4xx rollback thresholds with the rollout', async () => {
   const limits = [
     '--max-latency-ratio',
     'off',

@@ -55,7 +55,7 @@ async function createServices({ endpoints }: TestCluster): Promise<void> {
   await reportCalls(endpoints[0]!, 'fine', 40, 20);
 }
 
-test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, the CLI and the metrics', async () => {
+test('the UI, the CLI and the metrics report a service as unhealthy when it has no UP instance, 30% failed calls, or fewer instances than expected', async () => {
   const cluster = await TestCluster.start();
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());

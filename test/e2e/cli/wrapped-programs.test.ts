@@ -126,7 +126,7 @@ describe('signals', () => {
     30_000,
   );
 
-  it('on SIGTERM, `register` drains long enough for polling callers to notice', async () => {
+  it('on SIGTERM, `rollcall register` keeps the instance DRAINING long enough for clients that poll the REST API to notice', async () => {
     const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
     const registrar = wrap('polled', 'node', '-e', script);
     await expect.poll(() => getInstanceState('polled'), POLL_OPTIONS).toBe('UP');

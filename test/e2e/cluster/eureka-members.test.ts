@@ -65,7 +65,7 @@ async function listInstanceIds(
   return instances.map(({ instanceId }) => instanceId).sort();
 }
 
-test('Eureka registrations survive the member that accepted them, and a request during an election waits for it', async () => {
+test('Eureka registrations survive the crash of the member that accepted them, and a registration during a leader election succeeds afterwards', async () => {
   const cluster = await TestCluster.start({ eureka: true });
   const leader = await cluster.untilLeader();
   for (const id of IDS) expect((await register(cluster, leader, id)).status).toBe(204);

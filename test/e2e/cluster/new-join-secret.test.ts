@@ -18,7 +18,7 @@ import { WriteLoad } from '../../support/write-load.js';
 const PER_SECOND = scaled(100, 500);
 const START_MS = 60_000;
 
-test('a join secret is rolled out in accept mode and then required, without losing a write', async () => {
+test('a join secret can be added to a running cluster by rolling restarts, first optional and then required, without losing a write', async () => {
   const cluster = await TestCluster.start();
   const file = join(cluster.dir, 'join-secret');
   writeFileSync(file, randomBytes(32).toString('hex'), { mode: 0o600 });

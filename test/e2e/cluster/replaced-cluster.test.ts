@@ -33,7 +33,7 @@ const countReplacementWarnings = (warnings: readonly string[]): number =>
   warnings.filter((text) => text.startsWith('the cluster was replaced')).length;
 
 test.each([1, 3])(
-  'discoveries, watches and registrations move to a replacement cluster of %i members',
+  'SDK service discovery, watches and registrations recover after the cluster is replaced by a new one with %i members',
   async (members) => {
     const cluster = await TestCluster.start({ members });
     const { endpoints } = cluster;

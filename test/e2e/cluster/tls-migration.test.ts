@@ -20,7 +20,7 @@ import { WriteLoad } from '../../support/write-load.js';
 const MEMBERS = ['r1', 'r2', 'r3'];
 const START_MS = 60_000;
 
-test('a rolling TLS migration from accept through prefer to require loses no write and no registration', async () => {
+test('migrating a running cluster to TLS by rolling restarts (modes accept, prefer, require) loses no write and no registration', async () => {
   const onEnd = (close: () => unknown) => onTestFinished(async () => void (await close()));
   const certDir = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
   onEnd(() => rmSync(certDir, { recursive: true }));

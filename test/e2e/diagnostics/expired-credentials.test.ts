@@ -79,7 +79,7 @@ async function registerUntilRejected(
 }
 
 test(
-  'register and why name the expired token as the reason for a lost registration',
+  '`rollcall register` and `rollcall why` report an expired token as the reason for a lost registration',
   async () => {
     const createTokenArgs = [
       'access',
@@ -109,7 +109,7 @@ test(
 );
 
 test(
-  'register and why name the expired certificate once the server has to reconnect',
+  '`rollcall register` and `rollcall why` report an expired client certificate when a reconnect fails',
   async () => {
     const credentialFlags = await certify();
     const issuedAtMs = Date.now();

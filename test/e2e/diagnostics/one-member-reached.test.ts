@@ -144,7 +144,7 @@ test(
 );
 
 test(
-  "one member's owner token shows the status of all members, although the others reject that token",
+  '`rollcall status` with the admin token from one member’s data directory shows all members, although the others reject that token',
   TEST_OPTIONS,
   async () => {
     const ownerTokenFlags = ['--token-file', join(dir, 'r1', 'owner.token')];

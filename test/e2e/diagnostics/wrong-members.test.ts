@@ -135,7 +135,7 @@ test('a member with an outdated build exits, its log and status explain why, and
   expect((await runStatus(cluster)).code).toBe(0);
 });
 
-test('a member restarted on an older copy of its data directory is fenced and resynchronized before it rejoins', async () => {
+test('a member restarted on an older copy of its data directory stops serving until it has resynchronized with the cluster', async () => {
   const cluster = await TestCluster.start();
   const { dataDir } = cluster.member('r3');
   const copy = join(cluster.dir, 'copy');

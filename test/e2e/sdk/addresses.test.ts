@@ -87,7 +87,7 @@ test(
 );
 
 test(
-  "a stream-bound registration advertises a routable address, on a member's host and on a remote host",
+  "a registration that lasts as long as its gRPC stream advertises a routable address, on a member's host and on a remote host",
   TEST_OPTIONS,
   async () => {
     const onMemberHost = hosts.run('r2', STREAM_REGISTER_PROGRAM, '127.0.0.1:8655');
@@ -98,7 +98,7 @@ test(
 );
 
 test(
-  'the advertised address is detected from the member that responds, not from the first endpoint',
+  'the SDK detects its own IP address from the route to the member that responds, not to the first configured endpoint',
   TEST_OPTIONS,
   async () => {
     const endpoints = `nowhere.invalid:8655,192.0.2.1:8655,${REMOTE}`;

@@ -264,7 +264,7 @@ test.concurrent.for([
   ['one of three hosts stops responding', 3, 1],
   ['three of four hosts stop responding', 4, 3],
 ] as const)(
-  'no protocol serves dead instances past the recovery bound when %s',
+  'every protocol stops returning dead instances within twice the session timeout when %s',
   async ([, count, hungCount], context) => {
     const scenario = new Scenario(context, `hosts${count}`);
     const hosts = await Promise.all(Array.from({ length: count }, () => scenario.start(3)));
@@ -278,7 +278,7 @@ test.concurrent.for([
   ['stops responding', 'SIGSTOP', AFTER_HANG_MS],
   ['crashes', 'SIGKILL', AFTER_CRASH_MS],
 ] as const)(
-  'a blue-green split stops serving the new version within the recovery bound when it %s',
+  'a blue-green traffic split promptly stops routing to the new version when that version %s',
   async ([, signal, boundMs], context) => {
     const service = `bluegreen${signal.toLowerCase()}`;
     const scenario = new Scenario(context, service);
@@ -311,7 +311,7 @@ test.concurrent('expiry of six TTL registrations in another namespace does not d
 const billingAt = ({ instances }: Host) =>
   instances.map(({ address, port }) => ({ service: 'billing', address, port }));
 
-test.concurrent('suspects are no longer served once another service registers at their addresses', async (context) => {
+test.concurrent('timed-out instances are no longer returned once another service registers at their addresses', async (context) => {
   const scenario = new Scenario(context, 'leases');
   const orders = await scenario.start(Array(3).fill({ via: 'consul-ttl' }));
   await scenario.untilServed(orders);
@@ -338,7 +338,7 @@ test.concurrent.for([
   ['kill -9', 'SIGKILL'],
   ['a SIGTERM handler that calls process.exit', 'SIGTERM'],
 ] as const)(
-  'no dead instance is served past the recovery bound after scaling from 6 to 3 by %s',
+  'every protocol promptly stops returning dead instances after scaling from 6 to 3 by %s',
   async ([, signal], context) => {
     const scenario = new Scenario(context, signal.toLowerCase());
     const [, victim] = await Promise.all([scenario.start(3), scenario.start(3)]);

@@ -99,7 +99,7 @@ async function startServers(endpoints: readonly string[]): Promise<string[]> {
   return ids;
 }
 
-test('callers keep working from the disk cache while the cluster is down, and their list does not flap when it returns', async () => {
+test('callers keep working from the disk cache while the cluster is down, and their instance list stays stable when the cluster returns', async () => {
   const cluster = await TestCluster.start();
   const allIds = String(await startServers(cluster.endpoints));
   const cacheDir = join(cluster.dir, 'saved');
@@ -143,7 +143,7 @@ test('callers keep working from the disk cache while the cluster is down, and th
 
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
-test('servers that all died together with the cluster are served as suspects until an operator drops them', async () => {
+test('servers that all died during a cluster outage stay discoverable, flagged as suspect, until an operator removes them', async () => {
   const cluster = await TestCluster.start();
   const servers = connect(cluster.endpoints);
   const options = { sessionTimeoutMs: SHORT_SESSION_MS };

@@ -40,7 +40,7 @@ test('the UI of an empty cluster suggests a first command and shows the register
   await page.getByText('No services are registered.').waitFor();
 });
 
-test('the UI overview leads with a service that lost an instance, and shows when and why it was lost', async () => {
+test('the UI overview lists a service that lost an instance first, and shows when and why the instance was lost', async () => {
   const { client, processes, open } = uiFixture();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
   const killed = processes.start('register', 'web', '--port', '81', '--id', 'lost-81');

@@ -123,7 +123,7 @@ test('a shared UI link shows the same view to another user, and the back button 
   await page.getByRole('heading', { name: 'Services' }).waitFor();
 });
 
-test('the time zone setting changes displayed times, and copying works outside a secure context', async () => {
+test("the UI's time zone setting changes displayed times, and its copy buttons work without the browser's Clipboard API", async () => {
   const { client, open } = uiFixture();
   await client.register('timed', { port: 4_711 }, { id: 'a' });
   const { page } = await open('overview', { timezoneId: 'Asia/Kolkata' });

@@ -70,7 +70,7 @@ const getRejectionMessage = (promise: Promise<unknown>): Promise<string> =>
     ({ message }: Error) => redact(message, { service }),
   );
 
-test('a failing version is rolled back in one write, and a standby rollout driver sees the rollback', async () => {
+test('when two processes run the same rollout, a failing version is rolled back once and both report the rollback', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
   using _ = startTraffic(discovery);
@@ -85,7 +85,7 @@ test('a failing version is rolled back in one write, and a standby rollout drive
   expect(parseSplit(await readSettings())?.weight).toBe(0);
 });
 
-test('a standby rollout driver takes over when the active driver stops', async () => {
+test('a standby process takes over running a rollout when the active process stops', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
   const firstController = new AbortController();
@@ -107,7 +107,7 @@ test('a standby rollout driver takes over when the active driver stops', async (
   expect(updates).toEqual(['first', 'second']);
 });
 
-test('a rollout does not advance while the new version has no instances, even with healthy reports', async () => {
+test('a rollout does not advance while the new version has no instances, even though callers reported only successful calls', async () => {
   const version9Spec = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
   const server = await client.register(service, version9Spec, { id: '9' });
   await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
@@ -136,7 +136,7 @@ test('a rollout does not advance while the new version has no instances, even wi
   await result;
 });
 
-test('any client can pause, resume and roll back a rollout, and the driver exits after the rollback', async () => {
+test('any client can pause, resume and roll back a rollout, and the process running it exits after the rollback', async () => {
   await startRollout(client, service, PLAN);
   const updates: string[] = [];
   const result = driveRollout(
@@ -158,7 +158,7 @@ test('any client can pause, resume and roll back a rollout, and the driver exits
   ).toMatchInlineSnapshot(`"the rollout of version=8 has ended: it was rolled back"`);
 });
 
-test('`rollout resume` without an active driver announces that it will drive the rollout to completion', async () => {
+test('`rollout resume` says that it will run the rollout to completion itself when no other process is running it', async () => {
   await startRollout(client, service, PLAN);
   const stderrWrite = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   try {
@@ -177,7 +177,7 @@ test('`rollout resume` without an active driver announces that it will drive the
   }
 });
 
-test('starting a rollout again joins it, another version is rejected, and a manual split ends it', async () => {
+test('while a rollout is in progress, starting it again changes nothing, starting one for another version is rejected, and setting a traffic split by hand ends it', async () => {
   await startRollout(client, service, PLAN);
   const before = await readSettings();
   await startRollout(client, service, { ...PLAN, steps: [50] });
@@ -218,7 +218,7 @@ test('a rollout is rejected when all instances already run the new version', asy
   await startRollout(client, singleVersionService, PLAN);
 });
 
-test('the hint for a failing rollout without a driver suggests undo before resume', () => {
+test('when no process is running a failing rollout, the hint suggests `rollout undo` before `rollout resume`', () => {
   const rollout = { requiresVerify: false };
   expect(describeUndriven('web', rollout, 'failing')).toMatch(
     /rollout undo web.*rollout resume web/,
@@ -229,7 +229,7 @@ test('the hint for a failing rollout without a driver suggests undo before resum
   }
 });
 
-test('each new rollout of the same version uses a new seed, so different users get it first', async () => {
+test('each new rollout of the same version uses a new hash seed, so that different users get the new version first', async () => {
   const seeds = new Set<string>();
   for (let i = 0; i < 3; i++) {
     await startRollout(client, service, PLAN);

@@ -68,7 +68,7 @@ test('a channel can be closed from within its connected callback', async () => {
   await until(() => connectionCount() === 1 && open.size === 0, 'the connection is closed', 5_000);
 });
 
-test('a channel does not reconnect after losing its connection, leaving failover to its owner', async () => {
+test('a gRPC channel to a member does not reconnect by itself after losing its connection, so that the client decides where to fail over', async () => {
   const { endpoint, open, connectionCount } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
@@ -83,7 +83,7 @@ test('a channel does not reconnect after losing its connection, leaving failover
   expect(connectionCount()).toBe(1);
 });
 
-test('errors of the application keep their stack traces after a channel has made calls', async () => {
+test('application errors still have stack traces after the SDK has made gRPC calls', async () => {
   const { endpoint } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());

@@ -67,7 +67,7 @@ test('call stats count 1,000 calls exactly when three callers report to differen
   expect((await client.calls()).services).toEqual(services);
 });
 
-test('statuses returned to `run` reach the split reports as failures and client errors', async () => {
+test("HTTP statuses returned from `discovery.run` are counted in the traffic split's call stats: 5xx as failures and 4xx as client errors", async () => {
   await client.register('shop', { address: '127.0.0.1', port: 80 }, { tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 100, seed: 'x' };
   await client.admin.setService('shop', { fields: toSplitFields(split) });

@@ -67,7 +67,7 @@ describe('with no reachable member', () => {
     ['its option', { namespace: 'staging' }],
     ['its token', { token: `rct_staging/ci.${'s'.repeat(43)}` }],
   ])(
-    'a client whose namespace differs through %s does not use another namespace’s disk cache',
+    'a client does not use the disk cache of the default namespace when %s selects another namespace',
     async (_, options) => {
       const cacheDir = createCacheDir();
       await populateCache(cacheDir);

@@ -28,7 +28,7 @@ describe('during failover to another member', () => {
     expect(events.at(-1)).toMatchObject({ revision: cluster.revision });
   });
 
-  test('a session read after failover sends the highest revision seen by any watch or response as its minimum', async () => {
+  test('after failover, a session-consistent read asks for at least the highest revision that the client has seen in any watch event or response', async () => {
     const { cluster, time, tree } = setUp();
     tree.watch('/s', { scope: 'children' }).subscribe(() => undefined);
     await time.advance(10);
@@ -44,7 +44,7 @@ describe('during failover to another member', () => {
     });
   });
 
-  test('a watch is not live while the new member rejects it, and is live again once accepted', async () => {
+  test('after failover, a watch reports isLive false while the new member rejects it, and true once the member accepts it', async () => {
     const { cluster, time, tree } = setUp();
     const watch = tree.watch('/s', { scope: 'children' });
     watch.subscribe(() => undefined);
@@ -80,7 +80,7 @@ describe('a resumed watch that the new member rejects at first', () => {
     return { ...fixture, watchRevisions, secondMember: cluster.member(B) };
   }
 
-  test('a rejected watch is resent ahead of later calls once the member accepts requests', async () => {
+  test('a watch that was rejected after failover is restarted before later writes are sent, so it delivers their events before they resolve', async () => {
     const { cluster, time, tree, watchRevisions, secondMember } = await setUpWatch({
       isLazy: false,
     });
@@ -96,7 +96,7 @@ describe('a resumed watch that the new member rejects at first', () => {
     expect(await writeResult).toEqual({ revision, lastWatched: revision });
   });
 
-  test('a rejected watch is resent and catches up before a newer response is returned to the caller', async () => {
+  test("after failover, a read's response is held back until a watch that was rejected has been restarted and has caught up to that revision", async () => {
     const { cluster, time, tree, watchRevisions, secondMember } = await setUpWatch({
       isLazy: true,
     });
@@ -167,7 +167,7 @@ class ConcurrentReader {
   }
 }
 
-test('no response overtakes a watch event while members are killed and restarted', async () => {
+test("a read never returns a change before the client's watch has delivered it, while members are killed and restarted", async () => {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const [writer, reader] = [cluster.connect(), cluster.connect()];

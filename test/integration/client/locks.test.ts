@@ -310,7 +310,7 @@ describe('a lock holder', () => {
     await held.release();
   });
 
-  test('a partitioned lock holder’s signal aborts before the next waiter gets the lock at the session timeout', async () => {
+  test('a partitioned lock holder’s signal aborts before its session times out and the next waiter gets the lock', async () => {
     const clientB = createClient();
     const path = newLockPath();
     const { client: clientA, proxy } = await connectThroughProxy('r1');

@@ -77,7 +77,7 @@ test('the audit log appends the authenticated identity to the self-declared acto
   expect(value).toMatchObject({ action: 'memberVoters', actor: 'ann as cert:ann as member:a' });
 });
 
-test('createToken creates and replaces nothing when it cannot determine the token’s full name', async () => {
+test('createToken neither creates nor replaces a token when the lookup of the token’s full name fails', async () => {
   const act = vi.fn(async () => ({ revision: 1 }));
   const adminRpc = { read: () => Promise.reject(new Error('no answer')), act };
   const access = createAccessApi(adminRpc as never, '');
@@ -137,7 +137,7 @@ test.each([
   ['all roles', undefined],
   ['the permission that it needs', ['write /other']],
 ])(
-  'a caller that loses %s keeps its cached list, and resumes watching when access is restored',
+  'a client that loses %s keeps its cached instance list, and resumes watching when access is restored',
   async (_, remainingGrants) => {
     const { access } = admin.admin;
     const grants = ['read web', 'read /config'];
@@ -213,7 +213,7 @@ describe('A token provider that returns no valid token', () => {
     ['returns null', returning(null)],
     ['returns an invalid header value', () => `${secretToken}\nx`],
   ])(
-    'when the provider %s, calls fail with the reason and the client recovers afterwards',
+    'when the token provider %s, calls fail with UNAUTHENTICATED and the reason, and succeed once it returns a valid token',
     async (_, badProvider) => {
       let token: () => string = badProvider;
       const logCalls: unknown[] = [];

@@ -48,7 +48,7 @@ function openChannel(grpc: (typeof GRPC_JS_VERSIONS)[number][1], config: object)
   return caller;
 }
 
-test('instances that become suspects are still called, over the same connections', async () => {
+test('when the sessions of all instances time out, clients keep calling them as suspects over the existing connections', async () => {
   const { cluster, client } = await setUp();
   const uplink = await startProxy(cluster.endpoints[0]!);
   const registrationClient = connect(uplink.address, { learnMembers: false });
@@ -103,7 +103,7 @@ test('instances that become suspects are still called, over the same connections
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_, grpc) => {
   test.each(Object.entries(CONFIGS))(
-    'policy %s does not call an instance with weight 0, even if no other is reachable',
+    'the gRPC load balancing policy %s does not call an instance with weight 0, even if no other instance is reachable',
     async (_, config) => {
       const { client } = await setUp();
       const [idle, active] = [await serve('idle'), await serve('active')];

@@ -134,7 +134,7 @@ test('draining waits for a partially received request', async () => {
   await finished;
 });
 
-test('cut() force-closes hanging and upgraded connections during a drain', async () => {
+test('forceClose() closes hanging and upgraded connections during a drain', async () => {
   const { server, drain } = await setUp(() => undefined);
   server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
   const [hung, upgraded] = [await openConnection(server), await openConnection(server)];
@@ -159,7 +159,7 @@ test('draining also closes connections opened before the HttpDrain was attached'
   expect(countResponses(await existingConnection.closed)).toBe(1);
 });
 
-test('cut() completes a drain even with an untracked upgraded connection that it cannot close', async () => {
+test('forceClose() completes a drain even if a connection that was upgraded before the HttpDrain was attached stays open', async () => {
   const { server, drain } = await setUp(() => undefined);
   drain.detach();
   server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
@@ -191,7 +191,7 @@ test('draining a server that is not listening completes immediately', async () =
   expect(isHttpServer({ close() {} })).toBe(false);
 });
 
-test('during a drain, an idle connection that other code closes stays open for a request in transit', async () => {
+test('during a drain, a request already in transit gets a response even if the application tries to close its idle connection', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const serverSockets = new Set<Socket>();
   server.on('connection', (socket) => serverSockets.add(socket));

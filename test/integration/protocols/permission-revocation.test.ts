@@ -88,7 +88,7 @@ test('a discovery without read permission reports DENIED, and loads the instance
   expect((await db.ready()).pick().id).toBe('a');
 });
 
-test('a watched value without read permission reports DENIED, and loads once permission is granted', async () => {
+test('`client.value()` reports DENIED for a node that the client may not read, and loads the value once permission is granted', async () => {
   const { cluster, adminClient, serverToken } = await setUp();
   await adminClient.create('/config/limits', '1', { parents: true });
   const client = cluster.connect({ token: serverToken, timeoutMs: WAIT_TIMEOUT_MS });

@@ -100,7 +100,7 @@ describe('the client port', () => {
     expect(await sessionStream.items.end()).toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
-  test('unauthorized clients get only a small budget for incomplete requests, while authorized clients can send large ones', async () => {
+  test('unauthorized clients that hold large unfinished requests open get RESOURCE_EXHAUSTED, while an authorized client can still send a large request', async () => {
     await start();
     await enforce();
     const rejectedStatuses: unknown[] = [];
@@ -140,7 +140,7 @@ describe('the client port', () => {
     expect(process.memoryUsage().rss - rssBefore).toBeLessThan(100 * 1024 * 1024);
   });
 
-  test('the budget for unread reflection responses stays accurate after their clients disconnect', async () => {
+  test('the limit on unread gRPC reflection responses is still enforced after earlier clients disconnect without reading theirs', async () => {
     await start();
     const { connections } = harness.member.service;
     await harness.call(services.Cluster.Status, {});

@@ -30,7 +30,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-test('a snapshot corrupted in transit is rejected and fetched again, without fencing the member', async () => {
+test('a snapshot corrupted in transit is rejected and fetched again, and the receiving member keeps running', async () => {
   const proxies: FaultProxy[] = [];
   const peerAddress = async (target: string) => {
     const proxy = await FaultProxy.start({ target });

@@ -73,7 +73,7 @@ test('recovery from an old data directory is rejected when a replacement member 
   expect(existsSync(join(dir, 'new'))).toBe(false);
 });
 
-test('recovery checks the voters listed in a damaged data directory even when it recovers from another one', async () => {
+test('disaster recovery is rejected when voters listed only in a damaged data directory are still running', async () => {
   const newerVoters = [1, 4, 5].map((memberNumber) => ({
     id: memberNumber === 1 ? MEMBER : asMemberId(`r${memberNumber}`),
     name: `r${memberNumber}`,
@@ -107,7 +107,7 @@ test('recovery is rejected when members accept connections but hang, because the
   );
 });
 
-test('recovery needs valid peer credentials to tell a surviving minority member from a live cluster', async () => {
+test('disaster recovery is rejected while a member is running, and needs the join secret to check whether that member has a quorum', async () => {
   await startLiveMember(2, 'r2', createSecretAuthenticator('r2'));
   await expect(recover()).rejects.toThrow(
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),

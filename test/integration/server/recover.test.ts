@@ -213,7 +213,7 @@ test('recovery rebuilds a damaged state from the log, and falls back to the chec
   expect((await recover([lostLog, lostState], 'from-both')).selected.directory).toBe(lostState);
 });
 
-test('recovery prefers the latest cluster epoch and never mixes two epochs of the same generation', async () => {
+test('disaster recovery prefers data from the most recently restored cluster, and rejects directories from two conflicting restores', async () => {
   const createHolding = (generation: number, nonce: string, index: number) =>
     ({
       directory: `${generation}${nonce}`,

@@ -42,7 +42,7 @@ async function bootstrapCluster() {
   return { dir, config, start, members: members as [Member, Member, Member] };
 }
 
-test('a member of a newer cluster epoch stops the members of the older one, even across restarts', async () => {
+test('members of the old cluster stop with REMOVED when a member of the recovered cluster contacts them, and refuse to restart', async () => {
   const { config, start, members } = await bootstrapCluster();
   const [first, second, third] = members;
   await third.close();

@@ -28,7 +28,7 @@ test('a write submitted to any of three members is applied', async () => {
   }
 });
 
-test('the remaining members elect a new leader when the leader stops, and it catches up after a restart', async () => {
+test('the remaining members elect a new leader when the leader stops, and the old leader catches up after a restart', async () => {
   const { configs, members } = await startThreeWithConfigs();
   await write(members[0]!, '/before');
   const leaderName = members[0]!.service.status().leader;

@@ -82,7 +82,7 @@ for (const [name, damage, tuning] of [
     expect(cluster.problems).toEqual([]);
   });
 
-test('a quarantined member grants no vote, however long the cluster has no leader', async () => {
+test('a member quarantined for a corrupt log does not vote, however long the cluster has no leader', async () => {
   const { cluster, sim } = await restartDamagedFollower(async (damagedCluster, target) => {
     for (const other of damagedCluster.members) if (other !== target) other.stop('kill');
     await flipLog(damagedCluster, target);
@@ -120,7 +120,7 @@ test('with two of three members damaged, the cluster halts and every member logs
   expect(haltEvents.map((line) => line.fields)).toEqual([fields, fields, fields]);
 });
 
-test('a quarantine interrupted by a crash continues at the next start', async () => {
+test('a member quarantined for a corrupt log stays quarantined after a power loss and restart', async () => {
   const { cluster, sim } = await restartDamagedFollower(flipLog);
   const others = cluster.members.filter((candidate) => candidate !== sim);
   for (const other of others) other.stop('kill');

@@ -82,7 +82,7 @@ test('a leader with diverged state steps down and is resynced', async () => {
   }
 });
 
-test('two members with different digests send no snapshot until an operator stops the diverged one', async () => {
+test('two members whose state hashes differ send no snapshot to a lagging member until an operator stops the diverged member', async () => {
   for (const seed of [1, 2, 3]) {
     const cluster = await startCluster(seed);
     const [diverged, correct, lagging] = cluster.members as [SimMember, SimMember, SimMember];
@@ -117,7 +117,7 @@ test('two members with different digests send no snapshot until an operator stop
   }
 });
 
-test('two members with different digests serve nothing until the third returns and breaks the tie', async () => {
+test('two members whose state hashes differ reject reads and writes until the third member returns and breaks the tie', async () => {
   const cluster = await startCluster(5);
   const [diverged, offline] = cluster.members.filter(
     (simMember) => simMember !== cluster.leader,
@@ -161,7 +161,7 @@ test('two members with different digests serve nothing until the third returns a
   expect([diverged!.fencings, correct.fencings, cluster.problems]).toEqual([1, 0, []]);
 });
 
-test('a member that loses power while being fenced still recovers after its next start', async () => {
+test('a member that loses power just after detecting that its state has diverged is still resynced after it restarts', async () => {
   for (let steps = 0; steps < 6; steps++) {
     const cluster = await startCluster(20 + steps);
     const sim = findFollower(cluster);

@@ -125,7 +125,7 @@ describe('lost disks', () => {
   );
 });
 
-test('a voter that was down when a member joined votes for that member and follows it (R13)', async () => {
+test('a voter that was down while a new member joined can still elect the new member as leader and follow it (R13)', async () => {
   const cluster = await DamagedCluster.bootstrap(7);
   const [r1, r2, offline] = cluster.members as [SimMember, SimMember, SimMember];
   offline.stop('kill');

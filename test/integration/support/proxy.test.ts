@@ -33,14 +33,14 @@ async function read(socket: Socket, bytes: number): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-test('LinkProxy forwards bytes unchanged in both directions', async () => {
+test('FaultProxy forwards bytes unchanged in both directions', async () => {
   const socket = connectToProxy(await startEcho());
   const sent = Buffer.alloc(300_000, 'abcdefg');
   socket.write(sent);
   expect((await read(socket, sent.length)).equals(sent)).toBe(true);
 });
 
-test('LinkProxy.closeConnections closes existing connections and still accepts new ones', async () => {
+test('FaultProxy.closeConnections closes existing connections and still accepts new ones', async () => {
   const proxy = await startEcho();
   const socket = connectToProxy(proxy);
   socket.write('a');
@@ -52,7 +52,7 @@ test('LinkProxy.closeConnections closes existing connections and still accepts n
   expect((await read(next, 1)).toString()).toBe('b');
 });
 
-test('LinkProxy.refuse rejects new connections until heal is called', async () => {
+test('FaultProxy.refuse rejects new connections until heal is called', async () => {
   const proxy = await startEcho();
   proxy.refuse();
   const refusedSocket = connectToProxy(proxy);
@@ -64,7 +64,7 @@ test('LinkProxy.refuse rejects new connections until heal is called', async () =
   expect((await read(socket, 1)).toString()).toBe('a');
 });
 
-test('LinkProxy.blackhole holds all data without closing connections, and delivers it in order after heal', async () => {
+test('FaultProxy.blackhole holds all data without closing connections, and delivers it in order after heal', async () => {
   const proxy = await startEcho();
   const socket = connectToProxy(proxy);
   socket.write('a');
@@ -84,7 +84,7 @@ test('LinkProxy.blackhole holds all data without closing connections, and delive
   expect((await read(other, 1)).toString()).toBe('x');
 });
 
-test('LinkProxy.delay preserves the order of bytes', async () => {
+test('FaultProxy.delay preserves the order of bytes', async () => {
   const proxy = await startEcho();
   proxy.delay(1, 5);
   const socket = connectToProxy(proxy);
@@ -95,7 +95,7 @@ test('LinkProxy.delay preserves the order of bytes', async () => {
   expect(performance.now() - start).toBeGreaterThanOrEqual(2);
 });
 
-test('LinkProxy.flipByteAt flips one bit in one direction of the next connection only', async () => {
+test('FaultProxy.flipByteAt flips one bit in one direction of the next connection only', async () => {
   const proxy = await startEcho();
   proxy.flipByteAt(3);
   const socket = connectToProxy(proxy);
@@ -111,7 +111,7 @@ test('LinkProxy.flipByteAt flips one bit in one direction of the next connection
   expect((await read(next, 6)).toString()).toBe('aaaaaa');
 });
 
-test('LinkProxy.flipWithinEvery flips bits throughout a connection until heal is called', async () => {
+test('FaultProxy.flipWithinEvery flips bits throughout a connection until heal is called', async () => {
   const proxy = await startEcho();
   proxy.flipWithinEvery(1_000);
   const socket = connectToProxy(proxy);
@@ -123,7 +123,7 @@ test('LinkProxy.flipWithinEvery flips bits throughout a connection until heal is
   expect((await read(socket, 10_000)).every((byte) => byte === 97)).toBe(true);
 });
 
-test('LinkProxy.cutAt closes the connection after exactly the given number of bytes', async () => {
+test('FaultProxy.cutAt closes the connection after exactly the given number of bytes', async () => {
   const proxy = await startEcho();
   proxy.cutAt(4, 'toClient');
   const socket = connectToProxy(proxy);
@@ -135,7 +135,7 @@ test('LinkProxy.cutAt closes the connection after exactly the given number of by
   expect(Buffer.concat(chunks).toString()).toBe('abcd');
 });
 
-test('randomFrom returns the same sequence for the same seed', () => {
+test('createSeededRandom returns the same sequence for the same seed', () => {
   const draw = (seed: number) => Array.from({ length: 5 }, createSeededRandom(seed));
   expect(draw(7)).toEqual(draw(7));
   expect(draw(7)).not.toEqual(draw(8));

@@ -49,7 +49,7 @@ async function untilText(received: { text: string }, expected: string): Promise<
   while (received.text !== expected) await sleep(5);
 }
 
-test('RigLinks forwards bytes unchanged and propagates a half-close', async () => {
+test('the RigLinks fault proxy forwards bytes unchanged and propagates a half-close', async () => {
   const { address } = await startEcho();
   const socket = openSocket(address);
   const received = collect(socket);
@@ -59,7 +59,7 @@ test('RigLinks forwards bytes unchanged and propagates a half-close', async () =
   expect(received.text).toBe(sent);
 });
 
-test('RigLinks holds back responses in one direction and delivers them when the rule is removed', async () => {
+test('the RigLinks fault proxy holds back data in one direction and delivers it when the hold is removed', async () => {
   const { links, address } = await startEcho();
   const socket = openSocket(address);
   const received = collect(socket);
@@ -73,7 +73,7 @@ test('RigLinks holds back responses in one direction and delivers them when the 
   await untilText(received, '12');
 });
 
-test('RigLinks does not propagate a disconnect while the link is held', async () => {
+test("the RigLinks fault proxy does not propagate a disconnect while it is holding back a link's traffic", async () => {
   const { links, address } = await startEcho();
   const socket = openSocket(address);
   socket.write('1');
@@ -92,7 +92,7 @@ test('RigLinks does not propagate a disconnect while the link is held', async ()
   while (links.connections > 0) await sleep(5);
 });
 
-test('RigLinks cuts a connection at the given byte offset, and a new connection is unaffected', async () => {
+test('the RigLinks fault proxy cuts a connection at the given byte offset, and a new connection is unaffected', async () => {
   const { links, address } = await startEcho();
   const socket = openSocket(address);
   const received = collect(socket);
@@ -106,7 +106,7 @@ test('RigLinks cuts a connection at the given byte offset, and a new connection 
   await untilText(receivedNext, '67890');
 });
 
-test('RigLinks rules combine, and each can be removed independently', async () => {
+test('a delay and a hold on the same link of the RigLinks fault proxy both apply, and can be removed independently', async () => {
   const { links, address } = await startEcho();
   const undoDelay = links.addRule([['a', 'b']], { delayMs: [60, 60] });
   const undoHold = links.addRule([['a', 'b']], { isHeld: true });
@@ -124,7 +124,7 @@ test('RigLinks rules combine, and each can be removed independently', async () =
   undoDelay();
 });
 
-test('RigLinks rejects new connections on a refused link, and cut returns the number of connections closed', async () => {
+test('the RigLinks fault proxy rejects new connections on a link set to refuse, and cut() returns how many existing connections it closed', async () => {
   const { links, address } = await startEcho();
   const socket = openSocket(address);
   socket.write('1');

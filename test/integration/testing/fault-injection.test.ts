@@ -68,7 +68,7 @@ test('a plain gRPC client can reach every member of a test cluster', async () =>
 });
 
 describe('kill and restart', () => {
-  test('registered instances keep their order and incarnation when the leader is killed', async () => {
+  test('registered instances keep their order and are not registered anew when the leader is killed', async () => {
     const sdkClient = cluster.connect();
     const first = await sdkClient.register('web', WEB);
     const second = await sdkClient.register('web', { address: '10.0.0.2', port: 81 });
@@ -121,7 +121,7 @@ describe('kill and restart', () => {
     expect(findMember(name).state).toBe('killed');
   });
 
-  test('a write without a majority fails with an error that includes its outcome', async () => {
+  test('a write without a majority fails with TIMEOUT or NO_QUORUM, and the error says whether it may have been applied', async () => {
     const [survivor, ...others] = cluster.members.map(({ name }) => name) as [string, string];
     const sdkClient = connectToMember(survivor);
     await sdkClient.ready();

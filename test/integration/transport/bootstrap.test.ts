@@ -291,7 +291,7 @@ describe('cluster bootstrap', () => {
     }
   });
 
-  it('a joining member chooses the recovered cluster epoch over the older one', async () => {
+  it('a joining member chooses the cluster restored by disaster recovery when a member of the old cluster also responds', async () => {
     const [members, initialMembers] = await openAll('ab');
     const clusterId = computeClusterId([]);
     const epochs = [1, 2].map((generation) => ({ clusterId, generation, nonce: '' }));

@@ -137,7 +137,7 @@ it('a member with an old disk learns that it was removed, even when other member
   await until(() => expect(old.recorder.reminders).toMatchObject([{ isRemoved: true }]));
 });
 
-it('a relay at a dead member’s address cannot forward a credential meant for that member to another one', async () => {
+it("a proxy at a dead member's address cannot redirect a peer's authenticated handshake to a different member", async () => {
   const [a, b] = [
     await startTransport('a', createSecretAuthenticator('a')),
     await startTransport('b', createSecretAuthenticator('b')),
@@ -153,7 +153,7 @@ it('a relay at a dead member’s address cannot forward a credential meant for t
   await expect(checkpointStream.next()).rejects.toThrow(reason);
 });
 
-it('a recovery drill under another cluster name does not supersede the live cluster’s epoch', () => {
+it("a backup restored under another cluster name does not make the live cluster's members consider themselves outdated", () => {
   const createHello = (generation: number, cluster?: string) => ({
     clusterEpoch: { ...initialEpoch(CLUSTER), generation },
     memberId: memberId('a'),

@@ -70,7 +70,7 @@ describe('the peer port', () => {
     expect(recorder.connects).toEqual([]);
   });
 
-  it('the peer port rejects messages that are sent before a hello', async () => {
+  it('the peer port rejects messages that are sent before the handshake (hello)', async () => {
     transport.start(recorder);
     expect((await sendFrames([createMessageFrame()])).isRefused).toBe(true);
     expect(recorder.received).toEqual([]);
@@ -97,7 +97,7 @@ describe('the peer port', () => {
     await until(() => expect(recorder.received).toHaveLength(1));
   });
 
-  it('the peer port survives random bytes before and after the hello', async () => {
+  it('a member keeps accepting peers after random bytes are sent to its peer port, before or after the handshake', async () => {
     transport.start(recorder);
     recorder.receive = () => {};
     const anyFrames = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 4 });

@@ -124,7 +124,7 @@ describe('a peer port that requires a join secret', () => {
     },
   );
 
-  it('a peer with the wrong join secret is admitted with a warning in accept mode, and rejected in require mode', async () => {
+  it('a peer with the wrong join secret is admitted with a warning when authentication is optional, and rejected when it is required', async () => {
     const errors: string[] = [];
     const a = await startTransport(
       'a',
@@ -148,7 +148,7 @@ describe('a peer port that requires a join secret', () => {
     ).rejects.toThrow(errors[0]);
   });
 
-  it('a peer admitted with the wrong join secret in accept mode is not treated as authenticated', async () => {
+  it('when peer authentication is optional, a peer with the wrong join secret is admitted but not treated as authenticated', async () => {
     const [host, port] = (
       await startTransport('a', createSecretAuthenticator('a', { mode: 'accept' }))
     ).peerAddress.split(':');
@@ -174,7 +174,7 @@ describe('a peer port that requires a join secret', () => {
     expect(a.logMessages).toEqual([]);
   });
 
-  it('a probe without credentials sees a peer port with a join secret as closing the connection, not as unresponsive', async () => {
+  it('an unauthenticated liveness probe of a member that requires a join secret reports a closed connection, not a timeout', async () => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     expect(await probeMember(a)).toBe('closed');
     expect(await isMemberRunning(a)).toBe(false);
@@ -466,7 +466,7 @@ describe('a join secret proof', () => {
   const secret = Buffer.from('secret');
   const proof = computeSecretProof(secret, 'dialing', bothSides);
 
-  it('a join secret proof is valid for only one secret, connection, pair of members and direction', () => {
+  it('the handshake proof derived from the join secret does not match for a different secret, connection, member or direction', () => {
     expect(proofsMatch(computeSecretProof(secret, 'dialing', { ...bothSides }), proof)).toBe(true);
     const invalidProofs = [
       computeSecretProof(Buffer.from('other'), 'dialing', bothSides),

@@ -170,7 +170,7 @@ test('reading a service with an invalid name fails with INVALID_ARGUMENT', async
   await expect(cache.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
-test('readAll returns all services at one revision, and its blocking query returns on any change', async () => {
+test('a read of the whole catalog returns all services at one revision, and its blocking query returns on any change', async () => {
   const server = connect(harness.address);
   for (const service of ['all-a', 'all-b'])
     await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
@@ -237,7 +237,7 @@ test('the polling interval is measured per client, even when several clients pol
   expect(pollIntervals).toHaveLength(2);
 });
 
-test('readAll omits an instance whose ACL hides it from the reader', async () => {
+test('a read of the whole catalog omits an instance whose ACL hides it from the client', async () => {
   const owner = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
   for (const id of ['open', 'hidden'])
     await client.register('listed', { port: 1, address: '10.0.0.1' }, { id });

@@ -30,21 +30,21 @@ it('findFreePort returns an unused port that can be bound', async () => {
   expect(await acceptsConnections(HOST, port)).toBe(true);
 });
 
-it('untilAccepting resolves as soon as a server listens on the port', async () => {
+it('waiting for an open port resolves as soon as a server listens on it', async () => {
   const port = await findFreePort();
   const waiting = waitForOpenPort([HOST], port, new AbortController().signal);
   await listen(port);
   expect(await waiting).toBe(HOST);
 });
 
-it('untilAccepting resolves when any one of several hosts accepts connections', async () => {
+it('waiting for an open port resolves when any one of several hosts accepts connections', async () => {
   const port = await findFreePort();
   await listen(port);
   const signal = new AbortController().signal;
   expect(await waitForOpenPort(['host.invalid', HOST], port, signal)).toBe(HOST);
 });
 
-it('untilAccepting resolves to undefined when it is aborted', async () => {
+it('waiting for an open port resolves to undefined when the wait is aborted', async () => {
   const controller = new AbortController();
   const waiting = waitForOpenPort([HOST], await findFreePort(), controller.signal);
   controller.abort();

@@ -69,7 +69,7 @@ describe('with suspects beside a healthy instance', () => {
     await addSuspects('abc', 'unserved');
   });
 
-  it('rollcall why explains that a suspect is not served while the service has a healthy instance', async () => {
+  it('`rollcall why` explains that a timed-out instance is not served while its service has a healthy instance', async () => {
     expect(await rollcall('why web/a')).toEqual(
       mentioning('session timed out', 'not served, because web has 1 healthy instance', 'until'),
     );
@@ -77,18 +77,18 @@ describe('with suspects beside a healthy instance', () => {
     expect(Date.parse(suspect.expiryTime) - Date.parse(suspect.timeoutTime)).toBe(300_000);
   });
 
-  it('rollcall instances reports the number of suspects that it does not list', async () => {
+  it('`rollcall instances` reports how many timed-out instances it tracks but does not list', async () => {
     expect(await rollcall('instances web')).toContain('3 suspects tracked but not served');
   });
 
-  it('deregister --suspects removes unlisted suspects, and --dry-run only counts them', async () => {
+  it('`rollcall deregister --suspects` removes unlisted timed-out instances, and --dry-run only counts them', async () => {
     expect(await rollcall('deregister web --suspects --dry-run')).toContain('3 suspects of web');
     expect(await suspects()).toHaveLength(3);
     expect(await rollcall('deregister web --suspects --reason off')).toContain('3 suspects of web');
     expect(await suspects()).toEqual([]);
   });
 
-  it('with --minimum-healthy, suspects are served and why says so, but url prints the healthy instance', async () => {
+  it('below --minimum-healthy, `rollcall why` says that timed-out instances are served, but `rollcall url` prints only the healthy one', async () => {
     await rollcall('services set web --minimum-healthy 50');
     await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
     expect(await rollcall('why web/a')).toContain('served, because fewer than 50%');
@@ -96,7 +96,7 @@ describe('with suspects beside a healthy instance', () => {
     for (let i = 0; i < 8; i++) expect(await rollcall('url web')).toBe(healthy);
   });
 
-  it('rollcall why does not claim that a suspect came back when it is merely listed again', async () => {
+  it('`rollcall why` does not claim that a timed-out instance re-registered when it is merely listed again', async () => {
     await rollcall('services set web --minimum-healthy 50');
     await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
     const explanation = await rollcall('why web/a');
@@ -104,7 +104,7 @@ describe('with suspects beside a healthy instance', () => {
     expect(explanation).not.toContain('It registered again');
   });
 
-  it('--suspect-timeout 0 removes existing suspects, and services show displays it as "off"', async () => {
+  it('`--suspect-timeout 0` removes timed-out instances, and `rollcall services show` displays the setting as "off"', async () => {
     const output = await rollcall('services set web --suspect-timeout 0');
     expect(output).toContain('suspect timeout: 5m (default) -> off');
     expect(await rollcall('services show web')).toMatch(/suspect timeout +off/);
@@ -115,29 +115,29 @@ describe('with suspects beside a healthy instance', () => {
 describe('with only suspects', () => {
   beforeEach(() => addSuspects('abc', 'served'));
 
-  it('rollcall why explains that a suspect is served because the service has no healthy instance', async () => {
+  it('`rollcall why` explains that a timed-out instance is still served because its service has no healthy instance', async () => {
     const text = await rollcall('why web/a');
     expect(text).toContain('served, because web has no healthy instance');
     expect(text).not.toContain('it is deregistered');
   });
 
-  it('rollcall why for a service reports that its instances are only suspects', async () => {
+  it('`rollcall why SERVICE` reports that all listed instances have timed out and are only SUSPECT', async () => {
     const explanation = await rollcall('why web');
     expect(explanation).toContain('3 of them only as SUSPECT');
     expect(explanation).not.toContain('have registered again');
   });
 
-  it('rollcall why describes an unlisted suspect without mentioning its placeholder session', async () => {
+  it('`rollcall why` says that a timed-out instance that is no longer listed was served as a suspect and did not re-register', async () => {
     await addHealthy('h');
     await harness.advanceUntil(async () => (await suspects()).every(({ served }) => !served));
     expect(await rollcall('why web/a')).toContain('was served as a suspect, and did not register');
   });
 
-  it('rollcall url fails with NO_INSTANCE when a service has only suspects', async () => {
+  it('`rollcall url` fails with NO_INSTANCE when all instances of the service have timed out', async () => {
     await expect(rollcall('url web')).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
-  it('a mirror copies served suspects as DOWN', async () => {
+  it('a mirror copies timed-out instances that are still served as DOWN', async () => {
     const lists = new ClusterSource([harness.address]).watch(new AbortController().signal);
     const { value: read } = await lists.next();
     expect(read().instances).toMatchObject(Array(3).fill({ state: 'DOWN' }));
@@ -155,7 +155,7 @@ describe('split, when the old version has only unlisted suspects', () => {
     await addSuspects('abc', 'unserved');
   });
 
-  it('rollcall split requires --yes to move traffic to a version that has only suspects', async () => {
+  it('`rollcall split` requires --yes to move traffic to a version whose instances have all timed out', async () => {
     const expectedError = { hint: mentioning('--yes') };
     await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(expectedError);
     expect(await weight()).toBe('100');
@@ -165,20 +165,20 @@ describe('split, when the old version has only unlisted suspects', () => {
     expect(await weight()).toBe('100');
   });
 
-  it('split --dry-run warns about a version with only suspects, and shows that they would be served', async () => {
+  it('`rollcall split --dry-run` warns about a version whose instances have all timed out, and shows that they would get traffic', async () => {
     expect(await rollcall('split web version=8 --weight 0 --dry-run')).toEqual(
       mentioning('needs --yes', 'others: 3 suspects, each with 33.33 %'),
     );
     expect(await weight()).toBe('100');
   });
 
-  it('rollcall split requires --yes before a new split sends traffic to suspects', async () => {
+  it('`rollcall split` requires --yes before a new split sends traffic to timed-out instances', async () => {
     const expectedError = { hint: mentioning('--yes') };
     await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(expectedError);
   });
 });
 
-it('rollout undo rolls back without confirmation even if the old version has only suspects', async () => {
+it('`rollcall rollout undo` rolls back without confirmation even if all instances of the old version have timed out', async () => {
   await addHealthy('old');
   await addHealthy('new', '8');
   await using client = connect([harness.address]);

@@ -123,7 +123,7 @@ describe('a version with 0 % of a traffic split', () => {
 });
 
 describe('a listed suspect', () => {
-  test('a listed suspect instance is served by every protocol and flagged as suspect', async () => {
+  test('a timed-out instance that is still listed is served by every protocol and flagged as suspect', async () => {
     expect(await getJson(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
       { Checks: [{ Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') }] },
     ]);
@@ -137,7 +137,7 @@ describe('a listed suspect', () => {
     expect(await resolve('suspects')).toEqual(['10.0.0.1']);
   });
 
-  test('REST pick returns both a listed suspect and a healthy instance, as under a protection threshold', async () => {
+  test('the REST pick endpoint balances over both a healthy instance and a timed-out one that is still listed', async () => {
     const picks = Array.from({ length: 40 }, () => getJson(REST, '/api/v1/services/mixed/pick'));
     expect(new Set((await Promise.all(picks)).map(({ id }) => id))).toEqual(new Set(['1', '2']));
   });

@@ -294,7 +294,7 @@ test("a health-checked instance registered with a replaced token's new secret su
   expect(await instances()).toMatchObject([{ state: 'UP' }]);
 });
 
-test('an unlisted suspect registered with a leaked and replaced token is not listed again, even after a rotation', async () => {
+test('a timed-out instance is never listed again once the token it registered with was replaced as leaked, even after a later rotation', async () => {
   const context = await setUp();
   const { admin, access, time, instances, advanceUntil } = context;
   await admin.admin.setService(service, { minimumHealthy: 50 });
@@ -354,7 +354,7 @@ test('a health-checked instance is deregistered when its token expires, even aft
   expect(await instances()).toEqual([]);
 });
 
-test('a health-checked instance is deregistered when its token is revoked, even if token:* has the role', async () => {
+test('a health-checked instance is deregistered when its token is revoked, even if a wildcard binding gives all tokens the role', async () => {
   const context = await setUp();
   await context.access.setRoles('token:*', ['registrar']);
   await withConsulCheck('HTTP')(context);
@@ -381,7 +381,7 @@ test.each<[string, Register]>([
   },
 );
 
-test("a health check forged into the consul tag of another client's instance neither changes nor renews it", async () => {
+test("a Consul health check forged into the tags of another client's instance neither changes that instance's state nor renews its TTL", async () => {
   const context = await setUp();
   const { admin, instances, time } = context;
   let probes = 0;

@@ -117,7 +117,7 @@ describe('a service token used through the SDK', () => {
       await expect(web.lock(path).acquire()).rejects.toEqual(DENIED);
   });
 
-  test('a service token may create an ancestor only as an empty persistent node with an open ACL, and cannot change it', async () => {
+  test('a service token may create a parent of its paths, such as /locks, only as an empty persistent node with an open ACL', async () => {
     const { web } = await createNamespace('ancestors');
     const acl = [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }];
     await expect(web.create('/locks', 'data')).rejects.toEqual(DENIED);

@@ -229,7 +229,7 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
   for (const connection of [zkClient, cache, reconnectedClient]) connection.close();
 });
 
-test('a ZooKeeper server reads its own node unaffected by the split, so it can register again with that data', async () => {
+test('an instance registered through ZooKeeper reads its own node as enabled even when a traffic split disables it for callers', async () => {
   await setSplitWeight(0);
   const [server, caller] = [await connectZooKeeper(), await connectZooKeeper()];
   const instanceData = { address: '10.0.0.9', port: 80, enabled: true, tags: { version: '8' } };

@@ -89,7 +89,7 @@ describe.each([
     ['the same TTL', TTL_MS],
     ['another TTL', 600_000],
   ])(
-    'a conflicting registration with %s does not renew the current one, and succeeds once that expires',
+    'a rejected registration of a taken ID with %s does not renew the existing instance, and succeeds once that instance expires',
     async (_, ttlMs) => {
       const { nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
       await register(nextMember(), FIRST_HOST);
@@ -131,7 +131,7 @@ describe.each([
     expect(await healthyAddresses()).toEqual([]);
   });
 
-  test('a former owner cannot deregister the server that replaced it while it was a suspect', async () => {
+  test('a server whose registration timed out cannot deregister the new server that took over its ID', async () => {
     const { nextMember, instances, healthyAddresses, time, advanceUntil } = await setUp();
     const settings = { minimumHealthy: 50 };
     await callOn(nextMember().channel, Catalog.SetService, { service, settings });
@@ -144,7 +144,7 @@ describe.each([
   });
 });
 
-test('the former owner of a Eureka registration can neither renew its successor nor change its status', async () => {
+test("a Eureka client whose instance ID was taken over can neither renew the new instance's lease nor change its status", async () => {
   const { nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
   const put = (path: string) =>
     send(eurekaUrl(nextMember()) + path, { method: 'PUT', from: FIRST_HOST });
@@ -225,7 +225,7 @@ describe('REST DELETE of an instance', () => {
     expect(await remove(nextMember(), `?address=${FIRST_HOST}&port=81`)).toBe(ACCEPTED);
   });
 
-  test("DELETE from a former owner's address is accepted if the current owner also registered from there", async () => {
+  test('a REST DELETE is accepted from the host that sent the current registration, even if a previous owner used that host', async () => {
     const { nextMember } = await setUp();
     await REST.register(nextMember(), FIRST_HOST);
     await REST.register(nextMember(), FIRST_HOST, { address: 'web.example.org', takeover: true });
@@ -252,7 +252,7 @@ describe('Consul', () => {
     Check: { TTL: '30s', Status: 'passing' },
   });
 
-  test('a former Consul owner with a different token cannot renew, change or remove its successor', async () => {
+  test('a Consul client whose service ID was taken over with another token cannot renew, change or remove the new instance', async () => {
     const { listeners, nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
     const [former, successor] = await Promise.all(
       ['former', 'successor'].map(async (name) => {

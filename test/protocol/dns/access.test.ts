@@ -66,7 +66,7 @@ test('no form of DNS name reveals a service that the client may not read', async
   expect(await responseCodes('web.db', 'web.nobody')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
 });
 
-test('a DNS name is authorized as its service, whether or not that service is registered', async () => {
+test('a DNS query is authorized against the service in its name, whether or not that service is registered', async () => {
   const { access } = client.admin;
   await access.setRole('proxies', ['read web', 'read gone']);
   await access.setRoles('anonymous', ['proxies']);

@@ -185,7 +185,7 @@ describe('unusual Eureka registrations', () => {
   });
 });
 
-test('the drain wait covers the documented Eureka polling interval, even with several clients at one address', async () => {
+test('after a Eureka client has fetched the registry, a draining instance waits long enough to cover the Eureka polling interval', async () => {
   const registration = await client.register('drains', { port: 1, address: '10.0.0.1' });
   await fetchRegistry();
   await registration.setState('DRAINING');
@@ -222,7 +222,7 @@ test('/apps/delta returns the full registry, with a new versions__delta after ea
   expect(next).toEqual(await fetchRegistry());
 });
 
-test('when two instances replace two others, the delta gives the client a count mismatch that forces a full fetch', async () => {
+test('after two instances replace two others, merging the Eureka delta gives a count mismatch that forces a full registry fetch', async () => {
   interface DeltaInstance {
     readonly app: string;
     readonly instanceId: string;

@@ -211,7 +211,7 @@ describe('services', () => {
     await expect(invalidCall).rejects.toMatchObject(withErrorCode('INVALID_ARGUMENT'));
   });
 
-  it('an override applies to any instance that registers under its ID, until it is deleted', async () => {
+  it("an operator's drain applies to any instance that later registers under that ID, until the drain is deleted", async () => {
     const drain = { service: 'o', id: 'x', action: 'drain', actor: 'ann', reason: 'kernel' };
     const { revision } = await harness.call(Catalog.SetOverride, { ...drain, until: 0 });
     const override = { action: 'drain', actor: 'ann', reason: 'kernel', until: 0, revision };

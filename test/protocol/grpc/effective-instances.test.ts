@@ -139,7 +139,7 @@ describe.each([
     expect(await stream.next()).toEqual(['JOIN new2 100']);
   });
 
-  test('a subscriber receives only a JOIN, without reweighting, while the traffic shares stay within the tolerance', async () => {
+  test('during a traffic split, a new instance causes only a JOIN, and no weight changes, while the shares stay within tolerance', async () => {
     const service = `${protocol}-join`;
     await createService(service, ['new', ...Array.from({ length: 60 }, (_, i) => `old${i}`)], 50);
     const stream = await subscribe({ service });
@@ -150,7 +150,7 @@ describe.each([
     expect(await stream.next()).toEqual(['CHANGE new 33301', 'JOIN new2 33301']);
   });
 
-  test('a subscriber receives positive weights while all registered weights are 0', async () => {
+  test('a subscriber receives weight 1 for instances while all of them are registered with weight 0', async () => {
     const service = `${protocol}-zero`;
     await register(service, 'a', 0);
     const stream = await subscribe({ service });
@@ -159,7 +159,7 @@ describe.each([
     expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
   });
 
-  test('a subscriber receives weight 0 for an instance restored from a backup once half of the instances have registered', async () => {
+  test("an instance restored from a backup gets weight 0 once at least half of the service's instances are live registrations", async () => {
     const service = `${protocol}-restored`;
     await setSplitWeight(service, undefined);
     const { path, data } = instanceNode({ service, id: 'a' });
@@ -196,7 +196,7 @@ describe('Subscribe', () => {
     expect(await stream.next()).toEqual({ resync: true, weights: { a: 1 } });
   });
 
-  test('Subscribe sends settings and bookmarks while a traffic split is active', async () => {
+  test('Subscribe sends service settings and progress notifications while a traffic split is active', async () => {
     await createService('marks', ['old', 'new'], 5);
     const stream = http.harness.openServerStream(Catalog.Subscribe, { service: 'marks' });
     onTestFinished(() => stream.cancel());

@@ -76,7 +76,7 @@ test("closing a stream releases its share of the send buffer to the connection's
   expect(starved.call.written).toBeGreaterThan(0);
 });
 
-test('many slow connections each get a small share of the send budget, and a reading client gets everything', () => {
+test("many slow connections each get only a small share of the member's send buffer, and a client that reads still receives all its data", () => {
   const budget = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = () => {
     const connection = {};
@@ -95,7 +95,7 @@ test('many slow connections each get a small share of the send budget, and a rea
   expect(budget.used).toBe(0);
 });
 
-test('the slow connections of one token use at most 80% of the send budget, leaving room for other clients', () => {
+test("the slow connections of one token use at most 80% of the member's send buffer, leaving room for other clients", () => {
   const budget = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = (quotaKey: string) => {
     const connection = {};

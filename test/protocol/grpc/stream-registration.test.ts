@@ -75,7 +75,7 @@ async function registerOverRawSocket(service: string, headers: object = {}) {
   return socket;
 }
 
-test('a stream-bound registration departs as "disconnected" after its grace period if the connection drops', async () => {
+test('an instance registered with RegisterStream is deregistered as "disconnected" after its grace period if the connection drops', async () => {
   const socket = await registerOverRawSocket('lost');
   socket.destroy();
   expect(await waitForDeparture('lost')).toMatchObject({ reason: 'disconnected' });
@@ -122,7 +122,7 @@ test('a registration stream ends with a non-retryable DEREGISTERED when an opera
   expect(await revoked.end()).toMatchObject(expectedEnd);
 });
 
-test('a deregister override ends a registration stream and denies registering that id again', async () => {
+test("an operator's forced deregistration ends the registration stream and blocks that instance ID from registering again", async () => {
   const registration = registerStream('barred', { id: 'x' });
   await registration.next();
   const override = { service: 'barred', id: 'x', actor: 'ann', reason: 'broken' };

@@ -23,7 +23,7 @@ describe('renewing a TTL registration', () => {
     expect((await call(Catalog.Departures, { service: 'crowded' })).departures).toEqual([]);
   });
 
-  test('renewing a TTL registration with new fields updates the instance without a departure', async () => {
+  test('renewing a TTL registration with new fields updates the instance in place, without recording a deregistration', async () => {
     const request = { ...LONG_TTL_WEB, service: 'changing' };
     await call(Catalog.RegisterTtl, request);
     await call(Catalog.RegisterTtl, { ...request, state: DRAINING, tags: { version: '2' } });
@@ -66,7 +66,7 @@ describe('the instance id of a TTL registration', () => {
     await expect(call(Catalog.DeregisterTtl, request)).rejects.toMatchObject(unknown);
   });
 
-  test("a TTL registration is denied while an operator's deregister override blocks its id", async () => {
+  test('a TTL registration is denied while an operator has blocked its instance ID', async () => {
     const request = { ...LONG_TTL_WEB, service: 'barred' };
     await call(Catalog.RegisterTtl, request);
     const { service, id } = request;

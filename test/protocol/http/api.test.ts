@@ -95,7 +95,7 @@ describe('registering with plain HTTP', () => {
   });
 });
 
-test('drainWaitMs covers the interval of the slowest poller, and is minimal without pollers', async () => {
+test("the wait advised to a draining instance (drainWaitMs) covers the slowest client's polling interval, and is minimal without polling", async () => {
   const drainWaitFor = async (service: string) =>
     (await put(`${service}/a`, { port: 1, state: 'DRAINING' })).body.drainWaitMs;
   await put('polled/a', { port: 1 });
@@ -111,7 +111,7 @@ test('drainWaitMs covers the interval of the slowest poller, and is minimal with
   expect((await put('polled/a', { port: 1 })).body.drainWaitMs).toBe(0);
 });
 
-test('a long-polling client does not mask the polling interval of other clients in drainWaitMs', async () => {
+test('a long-polling client does not shorten the drain wait below the polling interval of other clients', async () => {
   await put('mixed/a', { port: 1 });
   await request('/api/v1/services/mixed');
   await harness.time.advance(400);
@@ -152,7 +152,7 @@ async function requestFrom(localAddress: string, path: string): Promise<string> 
   return text(response);
 }
 
-test('clients at different addresses share one cached instance list, unless an ACL names addresses', async () => {
+test('clients at different addresses share one cached instance list, unless the service has an IP-based ACL', async () => {
   const { member } = harness;
   await put('fleet/a', { port: 1 });
   await request('/api/v1/services/fleet');

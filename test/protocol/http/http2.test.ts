@@ -123,7 +123,7 @@ test('one HTTP/2 connection carries two watches, a long poll and further request
   await until(() => second.text.includes('"id":"again"'), 'the second watch still receives events');
 });
 
-test('an HTTP/2 connection counts as a client from its first request that is not a health probe', async () => {
+test('an HTTP/2 connection counts as a client connection only once it sends a request other than a health probe', async () => {
   const { connections } = harness.member.service;
   await expect.poll(() => connections.current).toBe(0);
   const session = open();
@@ -169,7 +169,7 @@ test('unread HTTP/2 responses count against the send budget until disconnect, an
   await until(() => sendBufferBudget.used === 0, 'the send buffer is released');
 });
 
-test('the HTTP/2 listener advertises HTTP_STREAMS_MAX as its concurrent stream limit', async () => {
+test('the HTTP/2 listener advertises its limit on concurrent streams in the SETTINGS frame', async () => {
   const session = open();
   await once(session, 'remoteSettings');
   expect(session.remoteSettings.maxConcurrentStreams).toBe(HTTP_STREAMS_MAX);

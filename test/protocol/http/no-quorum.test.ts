@@ -41,7 +41,7 @@ test('the Consul adapter reports NO_QUORUM as 500, as Consul does without a lead
   expect(await response.text()).toContain(MARKER);
 });
 
-test('the Eureka adapter reports NO_QUORUM on a renewal as 500, not as an unknown lease', async () => {
+test('the Eureka adapter responds to a lease renewal with 500, not 404, when the cluster has no quorum', async () => {
   const base = await openWithoutQuorum(startEurekaServer);
   const response = await fetch(`${base}/eureka/apps/WEB/a`, { method: 'PUT' });
   expect(response.status).toBe(500);

@@ -31,7 +31,7 @@ test('the REST API drains an instance for a given time, and undrains it', async 
   expect(await instanceStates('web')).toEqual(['UP']);
 });
 
-test("a REST DELETE with a reason deregisters any instance, and without one only the caller's own", async () => {
+test("a REST DELETE that gives a reason can deregister any instance, while a DELETE without a reason is limited to the caller's own instances", async () => {
   const { harness } = http;
   const { Register } = (await import('../../../src/rpc/definitions.js')).services.Catalog;
   await harness.call(Register, { service: 'db', id: 'a', port: 1, static: true });
@@ -59,7 +59,7 @@ test("the REST API returns the member's status and the member list", async () =>
   ]);
 });
 
-test('an override set through the REST API is listed, audited and blocks registration', async () => {
+test("an operator's forced deregistration through the REST API is listed as an override, is audited, and blocks re-registration", async () => {
   const path = '/services/ops/instances/a/override';
   await http.put(`${path}?actor=ann`, { action: 'deregister', reason: 'broken' });
   const { overrides } = (await http.request('/overrides?service=ops')).body;
@@ -108,7 +108,7 @@ test('the REST API updates service settings, and rejects a write based on a stal
   expect((await http.put('/services/tuned/settings', { fields: {} })).status).toBe(200);
 });
 
-test('the REST why endpoint explains a departure in a sentence, with a hint', async () => {
+test('the REST /why endpoint explains why an instance was deregistered, and suggests a next step', async () => {
   await http.put('/services/gone/instances/a', { port: 1 });
   await http.delete('/services/gone/instances/a?reason=old');
   const { departures } = (await http.request('/services/gone/why?id=a')).body;
@@ -125,7 +125,7 @@ test('the REST API returns recent events, callers and call statistics', async ()
   expect((await http.request('/calls?service=web')).body).toMatchObject({ unreachableMembers: [] });
 });
 
-test('the REST API lists a lock with its holder and number of waiters', async () => {
+test('the REST API lists a lock with the client that holds it and the number of waiting clients', async () => {
   const client = connect([http.harness.address], { label: 'job 7' });
   const acquired = await client.lock('/locks/backup').acquire();
   const waiting = client.lock('/locks/backup').acquire();

@@ -58,7 +58,7 @@ test('every instance is a Prometheus target, with its fields as string-valued __
   expect(allTargets(apiResponse.body)).toEqual(['10.0.0.3:81']);
 });
 
-test('polling by Prometheus does not extend the drain wait of a server', async () => {
+test('polling by Prometheus does not increase how long a draining instance must wait before shutting down', async () => {
   await registerTtl('scraped/a', { port: 1 });
   for (let attempt = 0; attempt < 3; attempt++) {
     await http.request('/prometheus?service=scraped');

@@ -53,7 +53,7 @@ test('a service stream sends a snapshot, then JOIN, CHANGE and LEAVE events', as
   expect(left!.data.changes).toMatchObject([{ type: 'LEAVE', reason: 'deregistered' }]);
 });
 
-test('a new subscriber receives only the first change to its service, regardless of earlier writes elsewhere', async () => {
+test('the first change event on a new service stream is for the watched service, despite earlier writes to other services', async () => {
   await register('quiet/a');
   await register('elsewhere/a');
   const events = await openStream('/services/quiet');
@@ -119,7 +119,7 @@ test('a service stream sends the service settings at the start and whenever they
   expect((await events.next('settings'))!.data.fields).toEqual({ expected: '3' });
 });
 
-test('a node stream delivers every change, and resumes recursively without a gap', async () => {
+test('a node event stream delivers every change, and can be resumed as a recursive stream without missing events', async () => {
   await http.put('/nodes/flag', 'on');
   const events = await openStream('/nodes/flag');
   const decodeData = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
@@ -164,7 +164,7 @@ test('a member shuts down despite an open stream, and sends that stream a retrya
   expect((await errorEvent)?.data).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
 });
 
-test('waiting requests are limited, one client cannot take all slots, and a released slot can be reused', () => {
+test('concurrent long polls are limited, one client cannot take all slots, and a released slot can be reused', () => {
   const waiters = new LongPollLimiter();
   const socket = { setTimeout: () => socket as never };
   const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`]);

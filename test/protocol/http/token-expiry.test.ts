@@ -46,7 +46,7 @@ test.each([
   { kind: 'instance', path: '/services/web', target: '/services/web/instances/a?ttl=10m' },
   { kind: 'value', path: '/nodes/limits', target: '/nodes/limits' },
 ])(
-  'the $kind stream of an expired token is closed, and that of a valid token continues',
+  'an open $kind event stream is closed when its token expires, while a stream with a valid token continues',
   async ({ path, target }) => {
     const time = new FastForwardClock();
     const http = await startWithTokens(time);

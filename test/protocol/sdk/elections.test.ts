@@ -103,7 +103,7 @@ test('observing an election ends when its signal is aborted or its client is clo
   expect(await counts[1]).toBe(1);
 });
 
-test('election.run campaigns again after losing leadership, and resigns when its work is done', async () => {
+test('election.run campaigns again after losing leadership, and resigns when its callback finishes', async () => {
   const [firstClient, secondClient] = [createClient(), createClient()];
   const path = uniquePath();
   const tokens: number[] = [];
@@ -121,7 +121,7 @@ test('election.run campaigns again after losing leadership, and resigns when its
   expect(await secondClient.election(path).leader()).toBeUndefined();
 });
 
-test('election.run rejects with the error of its work, and stops campaigning when aborted', async () => {
+test('election.run rejects with the error thrown by its callback, and stops campaigning when aborted', async () => {
   const [firstClient, secondClient] = [createClient(), createClient()];
   const path = uniquePath();
   const failing = firstClient
@@ -138,7 +138,7 @@ test('election.run rejects with the error of its work, and stops campaigning whe
   await otherLeadership.resign();
 });
 
-test('aborting election.run signals its work to stop, and keeps leadership until the work has finished', async () => {
+test('aborting election.run signals the callback to stop, and keeps leadership until the callback has finished', async () => {
   const [firstClient, secondClient] = [createClient(), createClient()];
   const path = uniquePath();
   const abort = new AbortController();

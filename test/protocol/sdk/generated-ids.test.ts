@@ -32,7 +32,7 @@ test.each([{ static: false }, { static: true }])(
   },
 );
 
-test('a restarted server reclaims its own generated id and position', async () => {
+test('a restarted server gets back its generated instance id and its sequence number in the instance list', async () => {
   const { cluster, firstClient, secondClient, ids } = await setUp();
   await firstClient.register('s', endpointAt(A));
   const previous = await secondClient.register('s', endpointAt(B));

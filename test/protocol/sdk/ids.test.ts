@@ -68,7 +68,7 @@ test('generated IDs are unique across generators and keep increasing, also after
   await Promise.all([restarted, ...generators].map((generator) => generator.close()));
 });
 
-test('a generator paused for longer than its reserved time fails with UNAVAILABLE', async () => {
+test('an ID generator that is paused until its reserved time range has run out fails with UNAVAILABLE', async () => {
   const paused = createFakeProcess();
   const generator = await createIdGenerator(paused.deps, 'still');
   generator.next();
@@ -77,7 +77,7 @@ test('a generator paused for longer than its reserved time fails with UNAVAILABL
   await generator.close();
 });
 
-test('a new generator continues after the last ID of its generator number, whatever its own clock says', async () => {
+test('an ID generator that reuses a released generator number issues higher IDs than the previous generator, even if its clock is behind', async () => {
   const before = await createIdGenerator(createFakeProcess(1_000_000).deps, 'clocks');
   const last = before.next() as bigint;
   await before.close();
@@ -112,7 +112,7 @@ test('the ID generator skips a node that was written by hand, and rejects an inv
  * first renewal used to shorten the reserved time range, so IDs that it had already issued could
  * repeat.
  */
-test("renewing an ID generator's reservation never shortens it", async () => {
+test("renewing an ID generator's reserved time range never shortens the range", async () => {
   const lateProcess = createFakeProcess();
   await client.put('/ids/late', 'of another cluster');
   const generator = await createIdGenerator(lateProcess.deps, 'late');
@@ -144,7 +144,7 @@ test('100 ID generators that start at once each get their own generator number',
  * Regression test: generator numbers were never reused, so after 1024 process starts no new
  * generator could be created.
  */
-test('a new ID generator finds the only free number among 1024, and the next one fails with OVERLOADED', async () => {
+test('a new ID generator finds the only free generator number among 1024, and a further generator fails with OVERLOADED', async () => {
   const untilMs = 2 ** 52;
   const reservationData = (generatorNumber: number) =>
     JSON.stringify({ until: generatorNumber === 999 ? 0 : untilMs, who: 'test' });

@@ -19,7 +19,7 @@ function handleRequest(client: Client) {
   return client.discover('web');
 }
 
-test('the 101st open view of a service emits one warning, with the call site that opened it', async () => {
+test('the 101st unclosed discover() call for a service emits one warning that names the call site', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockReturnValue(undefined);
   try {
     const client = cluster.connect();
@@ -36,7 +36,7 @@ test('the 101st open view of a service emits one warning, with the call site tha
   }
 });
 
-test('a client with a logger sends the leaked-view warning to that logger', () => {
+test("the warning about unclosed discover() calls goes to the client's logger if one is configured", () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const client = cluster.connect({ logger });
   for (let i = 0; i < 101; i++) handleRequest(client);

@@ -118,7 +118,7 @@ describe('a registration', () => {
   ];
 
   test.each(REMOVALS)(
-    'a registration that $act ends in the state DEREGISTERED, with a reason',
+    'a registration that $act moves to the DEREGISTERED state and reports why',
     async ({ perform }) => {
       const service = uniqueName('s');
       const registration = await client.register(service, { port: 1 }, { id: 'one' });
@@ -148,7 +148,7 @@ describe('an override', () => {
     expect((await client.instances(service)).instances[0]!.state).toBe('UP');
   });
 
-  test('blocking an instance deregisters it for good and rejects its id until the override is removed', async () => {
+  test('blocking an instance ends its registration and rejects its id until an operator lifts the block', async () => {
     const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await client.admin.block(service, 'one', { actor: 'ada' });

@@ -68,7 +68,7 @@ test("the SDK guide's examples for registering, discovering and filtering instan
   expect(view.instances.map(({ id }) => id)).toEqual(['near']);
 });
 
-test("the SDK guide's example for watching instances sees each revision as one update", async () => {
+test("the SDK guide's example for watching instances receives changes made in one revision as a single update", async () => {
   const existingCount = (await client.instances('web')).instances.length;
   const other = cluster.connect();
   // All three instances belong to one session, so they are removed together.

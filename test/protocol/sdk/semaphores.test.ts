@@ -20,7 +20,7 @@ afterAll(async () => {
 const semaphoresAt = (path: string) =>
   clients.map((client) => client.semaphore(path, { limit: 2 }));
 
-test('a semaphore grants permits in queue order whenever any holder releases, without fencing tokens', async () => {
+test('a semaphore grants permits in queue order when any permit is released, and permits have no fencing token', async () => {
   const [a, b, c, d] = semaphoresAt('/semaphores/render');
   const [first, second] = [await a!.acquire(), await b!.acquire()];
   expect(first).not.toHaveProperty('fencingToken');

@@ -134,7 +134,7 @@ test('a TLS connection to a plaintext member reports that the member does not us
   );
 });
 
-test('the SDK rereads the CA file for each new connection, and keeps the previous CA if it is invalid', async () => {
+test('the SDK rereads the CA file for each new connection, and keeps the previous CA if the file is invalid', async () => {
   using certDir = new CertificateDir();
   const ca = certDir.write('ca.crt', createAuthority('untrusted CA').certificate);
   const endpoint = await startTlsProxy();

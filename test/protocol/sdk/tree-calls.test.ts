@@ -98,7 +98,7 @@ test('the SDK distinguishes null from empty data in get, list, transactions and 
 });
 
 describe('a transaction', () => {
-  test("a transaction can be guarded by a node's data and by its children revision", async () => {
+  test("a transaction can be conditional on a node's data, or on the revision at which its children last changed", async () => {
     const path = uniquePath('g');
     await client.create(path, 'now');
     const before = (await client.get(path))!.stat.childrenRevision;

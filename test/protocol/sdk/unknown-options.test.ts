@@ -98,7 +98,7 @@ describe('an unknown option', () => {
     },
   );
 
-  test('the calls that were rejected for unknown options have changed nothing', async () => {
+  test('SDK calls rejected for unknown options create no services or nodes', async () => {
     expect(await client.services()).toEqual([]);
     expect(await client.get('/x')).toBeUndefined();
   });

@@ -56,7 +56,7 @@ test('a watched value is a string without a parser; iteration yields the current
   expect(client.describe().watches.filter((watch) => watch.path === path)).toEqual([]);
 });
 
-test('a watched value is CONFIRMED_EMPTY while its node does not exist, and LIVE while it does', async () => {
+test('a watched value has the state CONFIRMED_EMPTY while its node does not exist, and LIVE once the node exists', async () => {
   const path = uniquePath();
   await using flag = await client.value(path).ready();
   expect([flag.value, flag.state]).toEqual([undefined, 'CONFIRMED_EMPTY']);

@@ -9,7 +9,7 @@ import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { until } from '../../support/drill.js';
 
-test('an in-memory member that crashes counts as killed and exposes the error', async () => {
+test('an in-memory test member that throws an internal error stops and exposes the error to the test', async () => {
   const networkProcess = new FakeProcess();
   const schedule = (_: number, task: () => void) => networkProcess.defer(task);
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };

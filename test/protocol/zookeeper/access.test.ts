@@ -68,7 +68,7 @@ it('an unauthenticated client gets NO_AUTH for both an existing and a missing no
   zkClient.close();
 });
 
-it('four-letter commands that reveal other clients are denied without a role, while ruok is open to all', async () => {
+it('ZooKeeper four-letter commands that reveal other clients are denied to a client without a role, while ruok is open to all', async () => {
   const runCommand = async (command: string) => {
     const zkClient = new ZooKeeperWireClient(address);
     zkClient.writeRaw(Buffer.from(command));
@@ -103,7 +103,7 @@ it('a disconnect ends the session of an unauthenticated client but not that of a
   expect(await listSessionIds()).toContain(annSessionId);
 });
 
-it('when enforcement starts, a client without a role loses its session and a client with a role keeps it', async () => {
+it('when access control is switched to enforce, a ZooKeeper client without a role loses its session, and one with a role keeps its session', async () => {
   const { admin } = cluster.connect({ token: adminToken, timeoutMs: WAIT_TIMEOUT_MS });
   await admin.access.setMode('open');
   const [anonymous, ann] = [

@@ -130,7 +130,7 @@ describe.each([
   );
 });
 
-test('attaching with a wrong password gets the same response whether or not the session exists', async () => {
+test('reconnecting to a ZooKeeper session with a wrong password gets the same response whether or not the session exists', async () => {
   const liveClient = await ask.ZooKeeperWireClient.begin(address);
   const password = Buffer.alloc(16, 7);
   const attachTo = (session: number) =>

@@ -48,20 +48,20 @@ function readStatNumbers({ body }: ReplyFrame): readonly number[] {
 }
 
 test.each(['/', '/services', '/services/web-pay', '/services/web-pay/a'])(
-  'a register-only client can check that %s exists, but gets a zeroed stat',
+  'a client with only the register permission can check that %s exists, but gets a stat with all fields zero',
   async (path) => {
     const response = await zkClient.do(...exists(path));
     expect([response.code, new Set(readStatNumbers(response))]).toEqual([OK, new Set([0])]);
   },
 );
 
-test('a register-only client gets the real stat of its own instance', async () => {
+test('a client with only the register permission gets the real stat of its own instance', async () => {
   const path = '/services/web-pay/b';
   await zkClient.do(...create(path, JSON.stringify(TARGET), EPHEMERAL));
   expect(Math.max(...readStatNumbers(await zkClient.do(...exists(path))))).toBeGreaterThan(0);
 });
 
-test('a register-only client gets NO_AUTH for other paths, and no watch events for the ancestors of its instances', async () => {
+test('a client with only the register permission gets NO_AUTH outside its services, and no watch events for the service node', async () => {
   for (const path of ['/services/db', '/services/db/a', '/config'])
     expect((await zkClient.do(...exists(path))).code).toBe(NO_AUTH);
   await zkClient.do(...exists('/services/web-pay', true));

@@ -109,7 +109,7 @@ it('a client whose last zxid is ahead of the cluster gets a new session, and its
   otherClient.close();
 });
 
-it('reattaching with a last zxid ahead of the cluster ends the session and deletes its ephemeral nodes', async () => {
+it('reconnecting with a last zxid ahead of the cluster ends the session and deletes its ephemeral nodes', async () => {
   const zkClient = await ZooKeeperWireClient.begin(firstAddress);
   await zkClient.do(...create('/misled', '', EPHEMERAL));
   const reconnected = await ZooKeeperWireClient.begin(secondAddress, {

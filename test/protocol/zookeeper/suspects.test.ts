@@ -134,7 +134,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     ['open', OPEN_ACL],
     ['private', PRIVATE_ACL],
   ])(
-    'every ZooKeeper request for a suspect instance whose ACL is %s fails with NoNode',
+    'every ZooKeeper request for a timed-out but retained instance whose ACL is %s fails with NoNode',
     async (name, acl) => {
       const { parent, path, timeOut, zkClient } = await prepareService(`absent-${name}`, { acl });
       await timeOut();
@@ -154,7 +154,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     },
   );
 
-  test("child lists, descendant counts and the parent's stat omit a suspect instance", async () => {
+  test("child lists, descendant counts and the parent's stat omit a timed-out instance that the catalog still retains", async () => {
     const { parent, timeOut, zkClient } = await prepareService('counted');
     const body = async (request: Request) => (await zkClient.do(...request)).body;
     const counts = async () => {
@@ -176,7 +176,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(stats.map((stat) => readStat(stat).numChildren)).toEqual(stats.map(() => 1));
   });
 
-  test('watches fire when an instance becomes a suspect and when it registers again, and not in between', async () => {
+  test('ZooKeeper watches fire when an instance times out and when it registers again, but not while the catalog retains it in between', async () => {
     const { parent, path, timeOut, zkClient } = await prepareService('watched');
     const [persistent, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
     await persistent.pipeline([addWatch(path, false), addWatch(parent, false)]);
@@ -211,7 +211,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(readNames((await zkClient.do(...children(parent))).body)).toEqual(['live', 'lost']);
   });
 
-  test('creating a node over a suspect instance fires a created event and no deleted event', async () => {
+  test('creating a node at the path of a timed-out but retained instance fires a created event and no deleted event', async () => {
     const { parent, path, timeOut, zkClient } = await prepareService('recreated');
     await timeOut();
     await zkClient.pipeline([addWatch(path, false), addWatch(parent, false)]);
@@ -220,7 +220,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(await drainEvents(zkClient)).toEqual([`created ${path}`, `childrenChanged ${parent}`]);
   });
 
-  test('watches restored after a reconnect report that an instance became a suspect or registered again', async () => {
+  test('watches restored after a reconnect report that an instance timed out or registered again in the meantime', async () => {
     const { parent, path, timeOut, zkClient } = await prepareService('resumed');
     const resume = async (zxid: number, watches: Parameters<typeof setWatches>[1]) => {
       const reconnected = await connectZooKeeper({ ...zkClient.connectResponse, lastZxid: zxid });
@@ -250,7 +250,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     await expectEvents(afterLoss, 'exist', 'created');
   });
 
-  test('a service node whose only children are suspects can be deleted', async () => {
+  test('a service node can be deleted when its only children are timed-out instances that the catalog still retains', async () => {
     const { parent, timeOut, zkClient } = await prepareService('emptied');
     await timeOut();
     const responses = await zkClient.pipeline(
@@ -288,7 +288,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(after.mzxid).not.toBe(before.mzxid);
   });
 
-  test('a version at 0 % of a split is enabled when the other version has only suspects', async () => {
+  test('a version that gets 0% of a traffic split is enabled once all instances of the other version have timed out', async () => {
     const fields = { tags: { version: '8' } };
     const { parent, timeOut, zkClient } = await prepareService('split', { fields });
     const split = toSplitFields({ tag: 'version', value: '8', weight: 0, seed: 's' });

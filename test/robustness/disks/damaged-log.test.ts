@@ -41,7 +41,7 @@ test('C10: a member with a corrupted log is quarantined and resynchronized while
   expect(await load.compare(connectTo([damaged.clientAddress]))).toEqual(NO_DISCREPANCIES);
 });
 
-test('C12: a member that may have lost its vote refuses to start and explains how to replace it', async () => {
+test('C12: a member whose log damage may have erased its Raft vote refuses to start and explains how to replace it', async () => {
   const cluster = await TestCluster.start();
   const client = connectTo(cluster.endpoints);
   await client.create('/a', '');

@@ -65,7 +65,7 @@ test.for([
   ['fdatasync', 8],
   ['rename,renameat', 4],
 ] as const)(
-  'C14: no acknowledged write is lost when a member is killed in syscall %s, call %i, while it fetches the state at startup',
+  'C14: no acknowledged write is lost when a member is killed in syscall %s, call %i, while it downloads a snapshot at startup',
   { timeout: 120_000 },
   async ([calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);

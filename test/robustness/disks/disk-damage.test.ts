@@ -109,7 +109,7 @@ test.each<DamageCase>([
   ['the first record of the log zeroed', (dir) => zeroFirst(listLogSegments(dir))],
   ['the log removed', (dir) => listLogSegments(dir).forEach((file) => void rmSync(file))],
 ])(
-  'C12: with %s, the member refuses to start under its ID and reports CORRUPT',
+  'C12: a member refuses to start and reports CORRUPT when its data directory is damaged: %s',
   async (description, damage) => {
     const restore = await killAndDamage(`/${description.replaceAll(' ', '-')}`, damage);
     const { code, log } = await waitForExit(cluster, victim.name);

@@ -82,7 +82,7 @@ test.for(FAILURES)(
   },
 );
 
-test('C6: after a failed log write, the next start rewrites the last log record', async (context) => {
+test('C6: after a failed log write, the restarted member writes its last log record again to make sure it is on disk', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const fixture = await startRigOn(sharedCluster, { parent: '/tail' });
   const { name, pid, dataDir } = await findMemberByRole(sharedCluster, 'follower');

@@ -42,7 +42,7 @@ test('C3: a member warns about low disk space, stops when the disk is full, and 
   await expectNoWritesLost(fixture);
 });
 
-test('C4: a member stops when its disk fills up during a state transfer, and refetches once space is freed', async (context) => {
+test('C4: a member stops when its disk fills up during a snapshot download, and downloads it again once space is freed', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);

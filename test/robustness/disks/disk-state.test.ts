@@ -84,7 +84,7 @@ test.each<BitFlipCase>([
   ['MANIFEST', /^MANIFEST-/, corruptBody, true],
   ['CURRENT', /^CURRENT$/, corruptBody, true],
 ])(
-  "C11, C13: a bit flipped in the state's LevelDB %s file is never served and loses no write",
+  'C11, C13: after a bit flip in its LevelDB %s file, a member serves no corrupt data and loses no write',
   async (...testCase) => {
     const [fileKind, name, damage, isQuarantined] = testCase;
     await cluster.untilReady(victim.name);
@@ -121,7 +121,7 @@ test('C15: leftover log segments that should have been deleted are removed at th
   expect(existsSync(oldSegment)).toBe(false);
 });
 
-test('C13: a state that is corrupted in transit is rejected by its digest and fetched again', async () => {
+test('C13: a snapshot that is corrupted in transit fails its hash check and is downloaded again', async () => {
   const corruptingLaunch = faultyMemberLaunch({ limits: LIMITS, affliction: 'transit' });
   const ownFixture = await startRig({ launch: corruptingLaunch }, { bytes: 500 });
   const { cluster: ownCluster } = ownFixture;

@@ -16,7 +16,7 @@ import { WriteLoad } from '../../support/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
-test('C11: a member whose row and digest were changed together is detected, fenced and resynchronized', async () => {
+test("C11: a member whose stored data differs from its peers' despite valid checksums stops serving and resynchronizes", async () => {
   const cluster = await TestCluster.start();
   const client = connectTo(cluster.endpoints);
   await client.create('/node', 'data');

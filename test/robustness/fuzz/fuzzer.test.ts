@@ -20,7 +20,7 @@ it('the fuzzer finds a bug by following coverage and minimizes the failing input
   expect(kept).toBeGreaterThan(0);
 });
 
-it('the fuzzer does not find the same bug without coverage guidance', async () => {
+it('without coverage guidance, the fuzzer misses a planted bug that needs one exact four-byte input', async () => {
   const { finding } = await fuzz(LOCKED, { random: createRandom(3), inputs: INPUTS });
   expect(finding).toBeUndefined();
 });

@@ -157,7 +157,7 @@ test('E4 no session expires when 3,000 sessions fail over after the leader is ki
   expect(catalog.disruptions).toEqual([]);
 }, 400_000);
 
-test('E5 2,000 sessions that expire at once each lose their nodes at one revision, without affecting other clients', async () => {
+test("E5 when 2,000 sessions expire at once, each session's ephemeral nodes are deleted atomically and other clients are unaffected", async () => {
   const fixture = await startLoaded();
   const doomedClients = await Promise.all(
     Array.from({ length: 10 }, async (_, i) => {

@@ -2,7 +2,7 @@
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 
-test('no reachable state of the Raft model violates an invariant', {
+test('exhaustive model checking finds no reachable Raft state that violates a safety invariant', {
   timeout: 30 * MINUTE_MS,
 }, async () => {
   await runTool('test/tools/model-check.mjs');

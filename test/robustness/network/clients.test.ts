@@ -26,7 +26,7 @@ async function describeFailure(call: Promise<unknown>): Promise<string> {
   return isRollcallError(error) ? `${error.code} ${error.outcome}` : String(error);
 }
 
-test('B11 a client that reaches only a member without a quorum gets an error, and fails over when it can', async () => {
+test('B11 a client that reaches only a member without a quorum gets an error, and fails over once another member is reachable', async () => {
   const fixture = await startRig();
   const [minority] = await fixture.followers();
   const client = await connectViaProxy(fixture, 'client');
@@ -118,7 +118,7 @@ function startHolder(endpoints: readonly string[]): {
   return { child, reports };
 }
 
-test('D4 a lock holder suspended past its session loses the lock to a higher fencing token and is notified on resume', async () => {
+test('D4 a lock holder paused past its session timeout is told on resume that it lost the lock, and the new holder has a higher fencing token', async () => {
   const fixture = await startRig();
   const endpoints = fixture.members.map(({ clientAddress }) => clientAddress);
   const { child, reports } = startHolder(endpoints);

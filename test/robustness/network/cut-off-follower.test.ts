@@ -80,7 +80,7 @@ async function collectStates(states: AsyncIterable<SessionState>): Promise<Sessi
   return sessionStates;
 }
 
-test('a follower partitioned from the leader turns its streams STALE, and its clients fail over or keep their lists', async () => {
+test('a follower partitioned from the leader marks its watch streams STALE, and its clients fail over or keep their cached instance lists', async () => {
   const cluster = await startCluster();
   const leader = await cluster.untilLeader();
   const partitioned = cluster.members.find(({ name }) => name !== leader)!;

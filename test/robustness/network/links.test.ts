@@ -64,7 +64,7 @@ test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only s
   );
 }, 120_000);
 
-test('B6 client histories stay consistent when links clog one after another and unclog in a different order', async () => {
+test('B6 client histories stay consistent when peer links stall one after another and resume in a different order', async () => {
   const fixture = await startRig({ members: 5 });
   await runFaultScenario(fixture, async (run) => {
     for (let i = 0; i < 3; i++) {

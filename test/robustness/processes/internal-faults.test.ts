@@ -131,7 +131,7 @@ test.each([
   60_000,
 );
 
-test('A10: an exception in the core stops the member, and the other members keep serving', async () => {
+test("A10: an uncaught exception in a member's core event processing stops that member, and the other members keep serving", async () => {
   const { name } = await restartWithFault('core', 'follower');
   const fixture = await startRigOn(cluster, { parent: '/core' });
   cluster.signal(name, 'SIGURG');

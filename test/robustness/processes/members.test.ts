@@ -93,7 +93,7 @@ test('A7 no session expires when one and then both followers hang, and they catc
 /** How long all members are suspended. The sessions must survive it. */
 const SUSPEND_MS = 60_000;
 
-test('D3 sessions with a longer timeout survive when all members are suspended for a minute', async () => {
+test('D3 sessions with a 95 s timeout survive when all members are paused for a minute', async () => {
   const fixture = await startRig();
   const history = await runFaultScenario(
     fixture,

@@ -6,7 +6,7 @@ import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
-test('three minutes of random faults violate no guarantee', {
+test('a real cluster violates no consistency guarantee during three minutes of random faults', {
   timeout: 15 * MINUTE_MS,
 }, async () => {
   await runTool('test/tools/soak.mjs', '--minutes', 3, '--seed', freshSeed());

@@ -140,7 +140,7 @@ describe('the log after a power loss', () => {
 });
 
 describe('an unsynced frame left by a killed process', () => {
-  it('an unsynced log frame is recovered completely or not at all, wherever the next start is interrupted', async () => {
+  it('a log write that was never synced is recovered completely or not at all, even if power fails during recovery', async () => {
     const outcomes = new Set<string>();
     for (let trial = 0; trial < 400; trial++) {
       const random = createRandom(trial);
@@ -163,7 +163,7 @@ describe('an unsynced frame left by a killed process', () => {
 });
 
 describe('an unsynced segment left by a killed process', () => {
-  it('an unsynced log segment is recovered completely or not at all, wherever the next start is interrupted', async () => {
+  it('a log segment that was never synced is recovered completely or not at all, even if power fails during recovery', async () => {
     const outcomes = new Set<string>();
     for (let trial = 0; trial < 900; trial++) {
       const random = createRandom(trial);

@@ -68,7 +68,7 @@ test('a member recovers from a missing state directory', async () => {
   await expectRecovery(cluster, config);
 });
 
-test('a member whose state row and digest were changed together is fenced and resynced', async () => {
+test("a member whose stored data differs from its peers' despite valid checksums stops serving and resynchronizes", async () => {
   const listenAddresses: string[] = [];
   const open: ProtocolServerFactory = async ({ listen }) => {
     listenAddresses.push(listen);
@@ -103,7 +103,7 @@ test('a member whose state row and digest were changed together is fenced and re
   await until(() => getCore(healthyMember).tree.digest() === getCore(member).tree.digest());
 });
 
-test('a member that is stopped while it restarts after fencing recovers at its next start', async () => {
+test('a member that is shut down while it repairs its divergent state finishes the repair at its next start', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   await diverge(config);

@@ -106,7 +106,7 @@ describe('with in-memory storage', () => {
     ['log-000000000002.wal', 'gone', 'quarantine'],
     ['quarantine.json', 'damaged', 'refused'],
     ['the state', 'damaged', 'quarantine'],
-  ])('when %s is %s, the outcome of the next start is %s', async (name, damageKind, expected) => {
+  ])('when a member\'s storage item "%s" is %s, its next start has the outcome "%s"', async (name, damageKind, expected) => {
     const disk = new MemoryDisk();
     const databases = new MemoryStateDatabases();
     const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
@@ -123,7 +123,7 @@ describe('with in-memory storage', () => {
     expect(await startTwice(open, stored)).toBe(expected);
   });
 
-  test('a changed or deleted state row is detected by the digest at startup and causes quarantine', async () => {
+  test('a member detects a changed or deleted row of its stored state by a hash check at startup, and quarantines itself', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = createRandom(seed);
       const disk = new MemoryDisk();

@@ -86,7 +86,7 @@ test(`${SEEDS} seeds with several kinds of disk fault combined lose no acknowled
   }
 });
 
-test('FaultAtlas allows damage on only a minority of members, and more only after the last is repaired', async () => {
+test("the simulator may damage only a minority of members' disks, and damages another only after the last one is repaired", async () => {
   const cluster = await DamagedCluster.bootstrap(1);
   await cluster.write(50);
   const [first, second] = cluster.members as [SimMember, SimMember, SimMember];
@@ -115,7 +115,7 @@ test('FaultAtlas allows damage on only a minority of members, and more only afte
   expect([atlas.suspects, atlas.canDamage(second)]).toEqual([[first], false]);
 });
 
-test('FaultAtlas counts damage hidden by the page cache as present until the member has lost power', async () => {
+test("the simulator counts a member's disk as damaged until a power loss, if the page cache hides the damage", async () => {
   const cluster = await DamagedCluster.bootstrap(1);
   const [first] = cluster.members as [SimMember, SimMember, SimMember];
   const atlas = new FaultAtlas(cluster.members);

@@ -51,7 +51,7 @@ it('greedy clients leave capacity for a new client, and the last slots are reser
   expect(withinFairShare({ limit: 1_000, used: 1_000, usedByClient: 0 }, () => true)).toBe(false);
 });
 
-it("the quota key is the client's most recently presented credential, or else its address", () => {
+it("a client's share of a limit is tracked by its most recently presented credential, or else by its IP address", () => {
   expect(quotaKey(['ip:10.0.0.1', 'cert:proxy', 'token:web'])).toBe('token:web');
   expect(quotaKey(['ip:10.0.0.1'])).toBe('ip:10.0.0.1');
   expect(quotaKey(['member:itself', 'ip:10.0.0.1'])).toBe('ip:10.0.0.1');
@@ -59,7 +59,7 @@ it("the quota key is the client's most recently presented credential, or else it
   expect(quotaKey([])).toBe('');
 });
 
-it('all tokens of one namespace share a quota key, so creating more tokens gives no extra share', () => {
+it('all tokens of one namespace count as one client for fair sharing, so creating more tokens gives no extra share', () => {
   const [firstKey, secondKey] = ['staging/a', 'staging/b'].map((name) =>
     quotaKey(['ip:::1', `token:${name}`]),
   );
@@ -67,7 +67,7 @@ it('all tokens of one namespace share a quota key, so creating more tokens gives
   expect(quotaKey(['ip:::1', 'token:shop/a'])).not.toBe(firstKey);
 });
 
-it('ZooKeeper digest users get no quota key of their own, so inventing users gives no extra share', () => {
+it('ZooKeeper digest users do not count as separate clients for fair sharing, so inventing users gives no extra share', () => {
   const users = ['ann', 'bob'].map((name) => quotaKey(['ip:10.0.0.1', `digest:${name}:hash`]));
   expect(users).toEqual(['ip:10.0.0.1', 'ip:10.0.0.1']);
   expect(quotaKey(['ip:10.0.0.1', 'cert:web', 'digest:ann:hash'])).toBe('cert:web');

@@ -31,7 +31,7 @@ describe('eviction of unauthorized connections', () => {
     expect(evictMany(connections, 3)).toEqual(['a1', 'b2', undefined]);
   });
 
-  it('eviction shifts to a new address after a flood moves there', () => {
+  it('when a connection flood moves to a new address, connections from that address are evicted too', () => {
     const connections = connectionsFrom(...Array.from({ length: 200 }, () => 'first'));
     for (let i = 0; i < 300; i++) connections.add('second', `second${i}`);
     // Of the 200 and 300 connections, about 75 of each should remain.

@@ -50,7 +50,7 @@ describe('connect', () => {
   });
 });
 
-describe('a client', () => {
+describe('types of the SDK client', () => {
   test('the Client type extends Tree and AsyncDisposable, and exposes its state', () => {
     expectTypeOf<Client>().toExtend<Tree & AsyncDisposable>();
     expectTypeOf<Client['state']>().toEqualTypeOf<ClientState>();
@@ -127,7 +127,7 @@ describe('types of returned values', () => {
   });
 });
 
-describe('events', () => {
+describe('types of watch and instance events', () => {
   test('a WatchEvent narrows by its type field', () => {
     const handleEvent = (event: WatchEvent): void => {
       switch (event.type) {
@@ -164,7 +164,7 @@ describe('events', () => {
   });
 });
 
-describe('errors', () => {
+describe('types of SDK errors', () => {
   test('isRollcallError() narrows an unknown error, and optionally its code', () => {
     const handleError = (error: unknown): void => {
       if (isRollcallError(error, 'NO_NODE')) {

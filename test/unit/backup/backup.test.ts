@@ -101,7 +101,7 @@ test('a backup of a newer cluster version is rejected with NEWER_VERSION', async
   await expect(verifyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
 });
 
-test('a backup whose source fails midway leaves no new file and keeps the existing one', async () => {
+test('a backup that fails midway leaves no partial file, and keeps an existing file at the same path', async () => {
   async function* failingSource() {
     yield* generateBackupBlocks(createSampleState());
     throw new Error('gone');

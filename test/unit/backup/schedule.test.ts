@@ -134,7 +134,7 @@ test('backups dated in the future are pruned first, and do not make the schedule
   expect(await verifyBackup(join(dir, created!))).toMatchObject({ instances: 3 });
 });
 
-test('a backup that is moved away is not retaken before the next one is due', async () => {
+test("moving a scheduled backup's file away does not trigger another backup before the next one is due", async () => {
   const dir = temporaryDirectory();
   const running = startSchedule({ dir, everyMs: 60_000 });
   await waitUntilIdle();
@@ -145,7 +145,7 @@ test('a backup that is moved away is not retaken before the next one is due', as
   expect(running.attempts).toBe(1);
 });
 
-test('same-named members of different clusters or epochs each keep their own backups in one directory', async () => {
+test("members with the same name in different or restored clusters do not prune each other's backups in a shared directory", async () => {
   const dir = temporaryDirectory();
   const epochs = [
     EPOCH,

@@ -41,7 +41,7 @@ test('the median is the middle value, or the mean of the two middle values', () 
   expect(median([4, 1, 2, 3])).toBe(2.5);
 });
 
-test('the rounds of a benchmark case are summarized as a median with its range and typical details', () => {
+test('the benchmark report summarizes repeated rounds as a median with its lowest and highest value', () => {
   const [summary] = summarize([
     sample('rollcall', [10]),
     sample('rollcall', [30]),
@@ -54,7 +54,7 @@ test('the rounds of a benchmark case are summarized as a median with its range a
 test.each([
   ['higher', 2],
   ['lower', 0.5],
-])('the ratio against another system is oriented correctly when %s is better', (better, ratio) => {
+])('the benchmark ratio exceeds 1 only if Rollcall beats the other system, for a metric where %s is better', (better, ratio) => {
   const [summary] = summarize([
     sample('etcd', [10], { better }),
     sample('rollcall', [20], { better }),
@@ -86,7 +86,7 @@ test('the benchmark report flags a CPU-bound load generator and shows why a case
   expect(cases[0]?.ratios).toEqual({});
 });
 
-test('writeMarkdown replaces only the text between the begin and end markers', () => {
+test('writing benchmark results into a Markdown page replaces only the text between its begin and end comments', () => {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-figures-'));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const file = join(dir, 'page.md');

@@ -129,7 +129,7 @@ const step = fc.record({
   slowReads: fc.nat(3).map((n) => n === 0),
 });
 
-test('slow, fast and filtered clients all converge on the effective instances, with shares within 2%', () => {
+test('slow, fast and filtered subscribers all end up with the routed instance list, and traffic shares within 2% of the target', () => {
   const filters = fc.constantFrom(undefined, { zone: 'a' });
   const steps = fc.array(step, { maxLength: 60, size: 'max' });
   fc.assert(
@@ -155,7 +155,7 @@ test.each([
   { oldCount: 475, newCount: 25, percent: 5, joining: '8', max: 4_500 },
   { oldCount: 250, newCount: 250, percent: 50, joining: '8', max: 2_300 },
 ])(
-  '100 joins of version $joining into $old + $fresh instances send at most $max changes',
+  'registering 100 instances of version $joining during a traffic split ($oldCount old, $newCount new) sends a subscriber at most $max changes',
   (scenario) => {
     const service = createService(scenario.oldCount, scenario.newCount, scenario.percent);
     const client = new Client(service);
@@ -171,7 +171,7 @@ test.each([
   },
 );
 
-test('a change of the split weight is sent to clients even if it is within the 2% tolerance', () => {
+test('a change of the traffic split from 50% to 50.1% is sent to subscribers, however small it is', () => {
   const service = createService(1, 1, 50);
   const client = new Client(service);
   service.split(50.1);
@@ -179,7 +179,7 @@ test('a change of the split weight is sent to clients even if it is within the 2
   expect(trafficShare([...client.instances.values()], '8')).toBeCloseTo(0.501, 4);
 });
 
-test('an instance leaves the effective view with its own reason, or "filtered" if its version gets no traffic', () => {
+test('a subscriber sees the reason "closed" for a deregistered instance, and "filtered" for one whose version gets no more traffic', () => {
   const service = createService(1, 2, 50);
   const client = new Client(service);
   service.remove('i1');
@@ -191,7 +191,7 @@ test('an instance leaves the effective view with its own reason, or "filtered" i
   ]);
 });
 
-test('an instance leaves with the reason "unknown" if its departure is no longer retained', () => {
+test('a subscriber sees the leave reason "unknown" if the member no longer has a record of why the instance left', () => {
   const service = createService(2, 0, 50);
   const client = new Client(service);
   service.remove('i1');
@@ -199,7 +199,7 @@ test('an instance leaves with the reason "unknown" if its departure is no longer
   expect(client.read()).toMatchObject([{ type: 'leave', reason: 'unknown' }]);
 });
 
-test('clients with the same filter share one list of changes', () => {
+test('subscribers with the same filter share one computed list of instance changes', () => {
   const service = createService(2, 2, 5);
   const [a, b] = [new Client(service, { states: ['UP'] }), new Client(service, { states: ['UP'] })];
   service.put('joined', '8');

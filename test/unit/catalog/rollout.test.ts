@@ -48,7 +48,7 @@ function evaluate(
   });
 }
 
-test('a rollout advances once a step has had its time and enough calls, and also evaluates the 100% step', () => {
+test("a rollout advances to its next step once the step's time has passed and 500 calls succeeded, up to and including 100%", () => {
   const enough = { requests: 500, failures: 0 };
   expect(evaluate(INITIAL_ROLLOUT, { requests: 499, failures: 0 })).toBeUndefined();
   expect(evaluate(INITIAL_ROLLOUT, enough, { forMs: STEP_INTERVAL_MS - 1 })).toBeUndefined();
@@ -80,7 +80,7 @@ test.each(['running', 'paused'] as const)(
   },
 );
 
-test("a single reporter cannot skew the old version's baseline against which the 100% step is evaluated", () => {
+test('one caller that reports false failures for the old version cannot prevent the rollback of a failing new version at 100%', () => {
   const healthy = { old: calls(9_000, { failures: 9 }), new: calls(900) };
   const broken = { old: calls(90_000, { failures: 90_000 }), new: calls(0) };
   const atStep = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 25 } };
@@ -137,7 +137,7 @@ test("a rollout's step status explains what is blocking the promotion", () => {
   ]);
 });
 
-test('a passed verification promotes a rollout only if no caller reports, and never overrides reports', () => {
+test('a passing --verify command advances a rollout by itself only if no caller reports calls, and never overrides bad reports', () => {
   const verified = { ...INITIAL_ROLLOUT, requiresVerify: true };
   const weight = (
     newCalls: VersionCallResults['new'] | undefined,
@@ -164,7 +164,7 @@ test('a passed verification promotes a rollout only if no caller reports, and ne
   expect(weight(undefined, 'passed', { rollout: withCallers, forMs: 5_000 })).toBe(1);
 });
 
-test('a rollout baseline of 1,000 identities with extreme values fits into the service settings', () => {
+test("a rollout's stored call statistics fit into the service settings, even with 1,000 callers and extreme values", () => {
   const sides = Array.from({ length: 1_000 }, () => ({
     old: calls(1e9, { ms: 9e12 }),
     new: calls(0),
@@ -279,7 +279,7 @@ test.each([0.001, 0.01])(
 // This is a short run of the rollout simulation. `node test/tools/drill.mjs simulation/rollouts`
 // runs it at full length.
 test.each(CORRECT_SCENARIOS)(
-  'a correct version (%s) is not rolled back in the traffic model',
+  'a simulated rollout of a correct version (%s) is not rolled back',
   (scenario) => {
     const { promoted, rolledBack } = simulate(scenario, 10, 1);
     expect(rolledBack).toBe(0);
@@ -288,7 +288,7 @@ test.each(CORRECT_SCENARIOS)(
 );
 
 test.each(FAULTY_SCENARIOS)(
-  'a faulty version (%s) is rolled back in the traffic model',
+  'a simulated rollout of a faulty version (%s) is rolled back',
   (scenario) => {
     expect(simulate(scenario, 10, 1).rolledBack).toBe(10);
   },

@@ -67,7 +67,7 @@ describe('routing of any service', () => {
     );
   });
 
-  test('effectiveEndpoints matches route() in order, with integer weights up to maxWeight', () => {
+  test("the weighted endpoint list has the routed instances in order, with integer weights up to the protocol's maximum", () => {
     fc.assert(
       fc.property(anyService, anySplit, (allInstances, split) => {
         const endpoints = effectiveEndpoints(allInstances, split, { maxWeight: 5_000 });
@@ -77,7 +77,7 @@ describe('routing of any service', () => {
     );
   });
 
-  test('without a split, routing leaves ordinary instances unchanged', () => {
+  test('without a traffic split, routing leaves ordinary instances and their weights unchanged', () => {
     fc.assert(
       fc.property(anyService, (allInstances) => {
         const unrouted = allInstances.filter((entry) => !needsRouting(entry));
@@ -87,7 +87,7 @@ describe('routing of any service', () => {
   });
 });
 
-describe('without a split', () => {
+describe('routing without a traffic split', () => {
   test('an instance with weight 0 gets no traffic while another has a weight', () => {
     const allInstances = [
       ...instancesOfVersion('7', 1, { weight: 0 }),
@@ -104,7 +104,7 @@ describe('without a split', () => {
     expect(weights(effectiveEndpoints(allInstances, undefined))).toEqual([1, 1]);
   });
 
-  test('restored instances get traffic until half of the instances have registered again', () => {
+  test("instances restored from a backup get traffic only until half of the service's instances have registered again", () => {
     const weightsWith = (current: number) =>
       weights(
         effectiveInstances(
@@ -117,7 +117,7 @@ describe('without a split', () => {
   });
 });
 
-describe('under a split', () => {
+describe('routing with a traffic split', () => {
   test('under a split, the effective weights give each version its share, whatever the registered weights', () => {
     const percent = fc.integer({ min: 1, max: 9_999 }).map((hundredths) => hundredths / 100);
     const count = fc.integer({ min: 1, max: 30 });
@@ -156,7 +156,7 @@ describe('under a split', () => {
     expect(percentNew(effectiveEndpoints(allInstances, splitAt(50)))).toBe(0);
   });
 
-  test('a protocol without weights includes the new version once its share reaches its fraction of instances', () => {
+  test('a protocol without weights lists the new version only once its traffic percentage reaches its percentage of the instances', () => {
     const [oldSide, newSide] = [instancesOfVersion('7', 18), instancesOfVersion('8', 2)];
     const allInstances = [...oldSide, ...newSide];
     const listAt = (share: number) =>
@@ -185,14 +185,14 @@ describe('under a split', () => {
     },
   );
 
-  test("at a split of 0 percent, the old version's listed suspects are used instead of the new version", () => {
+  test('when the new version has 0% of the traffic, timed-out instances of the old version are used rather than the new version', () => {
     const suspects = instancesOfVersion('7', 3, { suspect: true });
     expect(effectiveEndpoints([...suspects, ...instancesOfVersion('8', 2)], splitAt(0))).toEqual(
       suspects,
     );
   });
 
-  test('a routing key gets the endpoints of its version, or of the other version if its own has none', () => {
+  test("a user's routing key gets the endpoints of the version assigned to it, or of the other version if that one has none", () => {
     const [oldSide, newSide] = [instancesOfVersion('7', 2), instancesOfVersion('8', 2)];
     fc.assert(
       fc.property(fc.string(), (key) => {

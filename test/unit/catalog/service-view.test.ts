@@ -46,7 +46,7 @@ function formatChanges(changes: readonly InstanceChange[]): string[] {
 }
 
 describe('service view', () => {
-  test('orders instances by create revision, then by ordinal within a revision', () => {
+  test("a subscriber's instance list is ordered by creation revision, then by position within the same transaction", () => {
     const view = new ServiceView();
     const nodes = [node('c', { created: 9 }), node('b', { created: 3, ordinal: 1 })];
     view.replace({ nodes: [...nodes, node('a', { created: 3 })], revision: 9 });
@@ -179,7 +179,7 @@ describe('service view after missed events', () => {
     ]);
   });
 
-  test('emits the differences and then the full list, all flagged as resync, for a resync snapshot', () => {
+  test('after missing events, a subscriber receives the inferred joins and leaves and then the full list, all flagged as a resync', () => {
     const view = new ServiceView();
     const first = { type: 'snapshot', revision: 1, nodes: [node('a')], resync: false } as const;
     expect(toInstanceEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);

@@ -59,7 +59,7 @@ describe('rollout verdict by failure rate', () => {
     );
   });
 
-  test('a new version is compared with the baseline when the old version gets no requests', () => {
+  test("when the old version gets no requests, the new version is compared with the old version's earlier call statistics", () => {
     const sides = [{ old: NO_CALLS, new: failedCalls(50, 1_000) }];
     expect(evaluateVerdict(sides, { usual: baseline(10_000, { failures: 400 }) })).toBe('healthy');
     expect(evaluateVerdict(sides, { usual: baseline(10_000, { failures: 10 }) })).toBe('failing');
@@ -141,7 +141,7 @@ describe('rollout verdict by latency and 4xx rate', () => {
     expect(evaluateVerdict([{ old: NO_CALLS, new: slowCalls(1_000) }])).toBe('healthy');
   });
 
-  test('404s that move with a user from the old version to the new one cause no rollback', () => {
+  test('a rollout is not rolled back when a user who already got 404s from the old version moves to the new one', () => {
     const usual = baseline(100_000, { clientErrors: 1_000 });
     const newVersionCalls = calls(2_000, { clientErrors: 1_000 });
     expect(evaluateVerdict([{ old: calls(98_000), new: newVersionCalls }], { usual })).toBe(
@@ -160,7 +160,7 @@ describe('rollout verdict by latency and 4xx rate', () => {
   });
 
   test.each([slowCalls, notFoundCalls])(
-    'an identity that reports bad results for both versions does not fail any rollout step',
+    'a caller that reports equally bad results for both versions does not fail any rollout step',
     (badCalls) => {
       const previousStep = [
         { old: OLD_VERSION_CALLS, new: calls(600) },
@@ -182,12 +182,12 @@ describe.each([
   ['failures', (requests: number) => failedCalls(requests, requests)],
   ['4xx', notFoundCalls],
   ['latency', slowCalls],
-])('rollout verdict with several reporting identities (%s)', (_, badCalls) => {
+])('rollout verdict when several callers report results (%s)', (_, badCalls) => {
   const healthyReport = { old: OLD_VERSION_CALLS, new: calls(300) };
   const failingReport = { old: OLD_VERSION_CALLS, new: badCalls(300) };
   const forgedReport = { old: badCalls(1e9), new: calls(1e9) };
 
-  test('bad results from one of two or two of three identities cause a rollback; from one of three they only block', () => {
+  test('bad results from at least half of the callers roll back a rollout; from one caller in three they only block its promotion', () => {
     expect(evaluateVerdict([failingReport, healthyReport])).toBe('failing');
     expect(evaluateVerdict([failingReport, healthyReport, healthyReport])).toBe('undecided');
     expect(
@@ -200,7 +200,7 @@ describe.each([
     expect(evaluateVerdict([failingReport, failingReport, healthyReport])).toBe('failing');
   });
 
-  test('a few bad responses reported by one identity block the promotion, whatever another identity reports', () => {
+  test("a few bad responses reported by one caller block a rollout's promotion, even if another reports a billion successes", () => {
     expect(
       evaluateVerdict([forgedReport, { old: calls(300), new: badCalls(3) }], {
         usual: baseline(1_000),
@@ -208,13 +208,13 @@ describe.each([
     ).toBe('undecided');
   });
 
-  test('200 identities with three bad responses each cause a rollback, even against a forged success report', () => {
+  test('200 callers with three bad responses each cause a rollback, even against a forged success report', () => {
     const smallReports = repeatReports(200, () => ({ old: calls(50), new: badCalls(3) }));
     expect(evaluateVerdict(smallReports)).toBe('failing');
     expect(evaluateVerdict([forgedReport, ...smallReports])).toBe('failing');
   });
 
-  test('200 identities with three good responses each promote a version, and a forged failure report only blocks it', () => {
+  test('200 callers with three good responses each promote a new version, and a forged failure report blocks it but causes no rollback', () => {
     const smallReports = repeatReports(200, () => ({ old: calls(50), new: calls(3) }));
     expect(evaluateVerdict(smallReports)).toBe('healthy');
     expect(evaluateVerdict([{ old: calls(1e9), new: badCalls(1e9) }, ...smallReports])).toBe(
@@ -222,7 +222,7 @@ describe.each([
     );
   });
 
-  test('a forged report of a perfect old version causes no rollback when three honest identities also report', () => {
+  test('a forged report of a perfect old version causes no rollback when three honest callers also report', () => {
     const previousStep = [
       { old: calls(1e9, { ms: 1 }), new: calls(1e9) },
       ...repeatReports(3, () => ({ old: badCalls(400), new: badCalls(300) })),
@@ -238,7 +238,7 @@ describe.each([
   });
 });
 
-test('the first identity to report in a rollout step cannot decide it before the others have reported', () => {
+test('the first caller to report in a rollout step cannot cause a promotion or rollback before the others have had time to report', () => {
   const earlyInStep = { usual: baseline(10_000, {}, 4), forMs: 19_000 };
   const failing = [{ old: OLD_VERSION_CALLS, new: failedCalls(300, 300) }];
   expect(evaluateVerdict(failing, earlyInStep)).toBe('undecided');
@@ -251,7 +251,7 @@ test('the first identity to report in a rollout step cannot decide it before the
   );
 });
 
-test('rare failures spread over several identities are added up and fail the new version', () => {
+test('rare failures reported by several callers are added up, so that the new version counts as failing', () => {
   const forgedFailures = { old: OLD_VERSION_CALLS, new: failedCalls(300, 300) };
   expect(
     evaluateVerdict([
@@ -275,7 +275,7 @@ test('rare failures spread over several identities are added up and fail the new
   ).toBe('failing');
 });
 
-test('the responses of only one identity out of three are not enough to promote a version', () => {
+test('a rollout does not promote a version when only one of three callers has received enough responses from it', () => {
   const lowTrafficReport = { old: OLD_VERSION_CALLS, new: calls(10) };
   expect(
     evaluateVerdict([

@@ -50,7 +50,7 @@ describe('CLI error reporting', () => {
     expect(hintFor('token:web')).toContain('rollcall access grant');
   });
 
-  it('a NO_NODE error gets the generic hint, not the hint of a specific command', () => {
+  it('the hint for a NO_NODE error suggests `rollcall tree ls` unless the command supplies its own', () => {
     const { hint } = describeFailure(new RollcallError('NO_NODE', 'x'), ENDPOINT);
     expect(hint).toContain('rollcall tree ls');
   });
@@ -67,7 +67,7 @@ describe('CLI error reporting', () => {
     expect(describeFailure(error, ENDPOINT).exitCode).toBe(1);
   });
 
-  it('a usage error exits with 2, and an explicit Exit keeps its exit code', () => {
+  it('the CLI exits with 2 for a usage error, and with the given code when a command ends with an explicit exit code', () => {
     expect(describeFailure(new UsageError('no', 'do'), ENDPOINT)).toEqual({
       message: 'no',
       hint: 'do',

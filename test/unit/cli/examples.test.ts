@@ -58,6 +58,6 @@ test('no example or deployment file combines TLS certificates with --insecure', 
   expect(tlsExamples.filter((text) => /insecure/i.test(text))).toEqual([]);
 });
 
-test('the docs contain more than 100 rollcall command lines to check', () => {
+test('the search for example commands in the docs finds more than 100 command lines', () => {
   expect(DOC_FILES.flatMap(extractCommandLines).length).toBeGreaterThan(100);
 });

@@ -45,7 +45,7 @@ describe('formatting instance events as text lines', () => {
     expect(lines[1]).toContain('127.0.0.1:41873 STARTING');
   });
 
-  it('flags a resync snapshot and warns when the view is stale', () => {
+  it('`rollcall watch` marks a list that was resent after missed events, and warns when its data may be stale', () => {
     const formatter = new InstanceEventFormatter('web');
     const resyncSnapshot = { ...base, type: 'snapshot', instances: [], resync: true } as const;
     expect(formatter.describe(resyncSnapshot, 'now')[0]).toMatchInlineSnapshot(
@@ -57,7 +57,7 @@ describe('formatting instance events as text lines', () => {
     );
   });
 
-  it('prints a "live" line only after the view was stale', () => {
+  it('`rollcall watch` prints "up to date again" only after it has warned that its data was stale', () => {
     const formatter = new InstanceEventFormatter('web');
     const live = { time: 0, revision: 9, type: 'live' } as const;
     expect(formatter.describe(live, 'now')).toEqual([]);

@@ -84,7 +84,7 @@ describe('JSON lines of `rollcall watch`', () => {
     expect(line).not.toHaveProperty('marked');
   });
 
-  it('JSON watch output flags a resync snapshot and omits the individual changes that it replaces', () => {
+  it('after missed events, `rollcall watch -o json` prints one snapshot flagged as a resync instead of the individual changes', () => {
     const resyncBase = { ...base, resync: true };
     expect(toWatchEventJson({ ...resyncBase, type: 'snapshot', instances: [] })).toMatchObject({
       resync: true,

@@ -49,7 +49,7 @@ describe('impact of an operator action', () => {
     );
   });
 
-  it('allows an action if one instance remains UP, or if none was UP before', () => {
+  it('a drain is allowed without --force if one instance of the service remains UP, or if none was UP before', () => {
     checkInstancesRemain([impact, { ...impact, up: 0, remaining: 0 }], 'drain');
   });
 
@@ -63,7 +63,7 @@ describe('impact of an operator action', () => {
     expect(describeRemovedNodes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });
 
-  it('an override expires after the given duration, and never if it is "forever" or omitted', () => {
+  it('a drain or block expires after the given duration, and never if the duration is "forever" or omitted', () => {
     expect(getOverrideExpiry(600_000, NOW)).toBe(NOW + 600_000);
     expect(getOverrideExpiry('forever', NOW)).toBe(0);
     expect(getOverrideExpiry(undefined, NOW)).toBe(0);
@@ -113,7 +113,7 @@ describe('changes to service settings', () => {
 });
 
 describe('service summary', () => {
-  it('a service summary shows instance counts by state and recent departures by reason', () => {
+  it('a service summary shows instance counts by state, and recent deregistrations by reason', () => {
     const states = ['UP', 'DRAINING', 'UP'] as const;
     const instances = states.map((state) => instance({ state }));
     expect(describeStates(instances)).toMatchInlineSnapshot(`"3: 2 UP, 1 DRAINING"`);
@@ -190,7 +190,7 @@ describe('parsing the command that `tree create --ephemeral` runs', () => {
     );
   });
 
-  it('treats an argument that looks like an option as node data when no command is expected', () => {
+  it('`tree create` treats an argument such as -5 as node data when it is not asked to run a command', () => {
     expect(splitCommand(['-5'], [])).toEqual({ text: '-5', commandLine: [] });
   });
 });

@@ -61,7 +61,7 @@ it.each([
   expect(Object.keys(row).join(' ')).toBe(fields);
 });
 
-it('the JSON row of an override without an expiry has untilTime null', () => {
+it('the JSON output for a drain or block without an expiry has untilTime null', () => {
   expect(toOverrideJson(override({ until: 0 }))).toMatchObject({ untilTime: null });
   expect(toOverrideJson(override())).toMatchObject({
     untilTime: new Date(NOW + 600_000).toISOString(),

@@ -61,7 +61,7 @@ it('the plain-text member log escapes terminal control characters', () => {
   expect(line).toContain('\\u202etxt.exe');
 });
 
-it('printLine escapes control characters on a TTY, but not when piped', async () => {
+it('CLI output escapes control characters on a terminal, but not when it is piped', async () => {
   const { isTTY } = process.stdout;
   try {
     process.stdout.isTTY = true;

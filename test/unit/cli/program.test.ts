@@ -137,7 +137,7 @@ it.each([
   expect(await getErrorCode(...args)).toBe(code);
 });
 
-it('--version prints the CLI version before a command, and is an option of the command after it', async () => {
+it("`rollcall --version` prints the CLI version, while --version after a subcommand is that subcommand's own option", async () => {
   expect(await getErrorCode('--version')).toBe('commander.version');
   expect(await getErrorCode('tree', 'set', '/a', 'x', '--version', 'y')).not.toBe(
     'commander.version',

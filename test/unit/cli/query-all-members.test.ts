@@ -10,7 +10,7 @@ import { RollcallError } from '../../../src/model/errors.js';
 const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655` }));
 const client = { members: () => Promise.resolve(members) } as unknown as Client;
 
-test('a query that every member rejects fails with that single error', async () => {
+test("a CLI query to all members fails with the members' error, reported once, when every member rejects it", async () => {
   const rejection = new RollcallError(
     'DENIED',
     'not permitted: token:web does not have the permission "operate"',

@@ -11,7 +11,7 @@ import { makeServiceSummary } from '../../support/summary.js';
 
 const web = makeServiceSummary({ instances: 3, expected: 10, up: 1, draining: 2 });
 
-it('countUp counts only instances that are UP and not suspect', () => {
+it("the CLI's count of UP instances excludes those that are DOWN, DRAINING or timed out", () => {
   const states = [{}, { state: 'DOWN' }, { state: 'DRAINING' }, { suspect: true }] as const;
   expect(countUp(states.map((state) => instance(state)))).toBe(1);
 });
@@ -24,7 +24,7 @@ it('a service summary shows instance counts by state, and the expected count if 
   );
 });
 
-it('lists the first five unhealthy services and gives a count of the rest', () => {
+it('`rollcall status` lists the first five unhealthy services and gives a count of the rest', () => {
   const unhealthyServices = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
   expect(describeUnhealthy(unhealthyServices)).toMatchInlineSnapshot(
     `

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { formatUndoCommand } from '../../../src/cli/commands/services.js';
 
-test('the undo hint for a new service is one command that reverts all its settings', () => {
+test('after `services set` on an unknown service, the CLI suggests one command that reverts all the settings', () => {
   expect(formatUndoCommand('helo', { expect: 3 })).toBe('rollcall services set helo --expect 0');
   const allFlags = {
     policy: 'p2c',
@@ -18,7 +18,7 @@ test('the undo hint for a new service is one command that reverts all its settin
   expect(formatUndoCommand('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
 });
 
-test('the undo hint unsets the suspect timeout, even if it was set to 0', () => {
+test('the command suggested for undoing `services set --suspect-timeout` unsets the field, even if it was set to 0', () => {
   expect(formatUndoCommand('helo', { suspectTimeout: 0 })).toBe(
     'rollcall services set helo --unset suspectTimeoutMs',
   );

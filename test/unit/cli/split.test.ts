@@ -39,7 +39,7 @@ const applySplitSteps = (service: ServiceSnapshot, ...steps: readonly SplitUpdat
     fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
   });
 
-test('a split keeps its seed when its weight changes, and gets a new seed for the next version', () => {
+test('a traffic split keeps the hash seed that assigns users when its weight changes, and gets a new seed for the next version', () => {
   const fivePercentSplit = parseSplit(
     applySplitSteps(twoVersionService, setVersionWeight('version=8', 5)),
   )!;
@@ -147,7 +147,7 @@ test('the error for an unknown service explains that a service exists once its f
   `);
 });
 
-test('the description of a split gives the share of calls per server, or explains why one side gets none', () => {
+test("`rollcall split` shows each server's share of the calls, or explains why one version gets none", () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
   expect(describeSplit(twoVersionService, split)).toMatchInlineSnapshot(`
     [
@@ -199,7 +199,7 @@ test('a version whose instances all have weight 0 is not described as receiving 
   ]);
 });
 
-test('the instance list shows the side of the split and the share of users for each instance', () => {
+test("under a traffic split, the instance list shows whether each instance runs the old or new version, and that version's share of users", () => {
   const { instances } = makeService({ 7: 1, 8: 1 });
   const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
   const { columns, row } = withSplitColumn(split, instances);

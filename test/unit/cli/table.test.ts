@@ -73,12 +73,12 @@ describe('table rendering', () => {
     expect(lines[1]).toContain('a\\u000ab');
   });
 
-  it('pad truncates or pads text to exactly the requested width', () => {
+  it('a table cell is truncated or padded to exactly the requested width', () => {
     expect(pad('日本語', 4)).toBe('日… ');
     expect(pad('ab', 4, 'right')).toBe('  ab');
   });
 
-  it('renderFields aligns the values of name-value pairs', () => {
+  it('a printed list of names and values has its values aligned', () => {
     expect(
       renderFields([
         ['leader', 'ada'],

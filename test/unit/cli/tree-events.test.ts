@@ -56,7 +56,7 @@ describe('tree events as text lines', () => {
     ]);
   });
 
-  it('a deletion line shows the cause if it was not a client, and no data', () => {
+  it('`tree watch` prints a deleted node without its data, and with the cause unless a client deleted it', () => {
     expect(formatEvents([change('deleted', 'reap')])).toEqual([
       '14:02:11 deleted  /a  (reap)  rev 12',
     ]);
@@ -69,7 +69,7 @@ describe('tree events as text lines', () => {
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
 
-  it('prints a "live" line only after the tree watch was stale', () => {
+  it('`tree watch` prints "up to date again" only after it has warned that its data was stale', () => {
     const live = { type: 'live', revision: 13 } as const;
     const stale = { type: 'stale', ageMs: 1_600 } as const;
     expect(formatEvents([live])).toEqual([]);

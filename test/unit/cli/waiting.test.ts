@@ -39,7 +39,7 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
   [BLUE_GONE, makeView('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
   [BLUE_GONE, makeView('CONFIRMED_EMPTY'), true, 'the service has no instances'],
   [BLUE_GONE, makeView('LIVE'), false, 'not confirmed yet'],
-])('the wait condition %j is met by the view %j: %s (%s)', (goal, serviceView, reached) => {
+])('`rollcall wait` with the condition %j and the instance list %j finishes: %s (%s)', (goal, serviceView, reached) => {
   expect(isReached(goal, serviceView)).toBe(reached);
 });
 
@@ -57,7 +57,7 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   },
 );
 
-it('a wait does not count a suspect instance as UP', () => {
+it('`rollcall wait` does not count a timed-out (suspect) instance as UP', () => {
   const serviceView = {
     state: 'LIVE',
     instances: [instance({ id: 'blue', suspect: true })],

@@ -68,12 +68,12 @@ describe('resolving the balancing configuration', () => {
     ).toBeUndefined();
   });
 
-  test('the panic threshold is independent of minimumHealthy', () => {
+  test("the client's threshold for using unhealthy instances (panicPercent) is not affected by the service's minimumHealthy setting", () => {
     const settings = { ...UNSET_SETTINGS, minimumHealthy: 80 };
     expect(resolveBalancingConfig({}, settings, '').panicPercent).toBe(0);
   });
 
-  test('subsetting is disabled with a key-based policy, whether code or service settings set either', () => {
+  test('a client uses all instances, not a subset, with a consistent-hash policy, whether the options come from code or service settings', () => {
     const subset = (options: DiscoverOptions, policy: string) =>
       resolveConfig(options, { subset: '20' }, policy).subset;
     expect([subset({}, ''), subset({}, 'rendezvous')]).toEqual([20, 0]);
@@ -133,7 +133,7 @@ describe('validation of balancing options', () => {
     expect(() => checkBalancingOptions(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
   });
 
-  test('rejects a subset combined with a key-based policy, which needs all instances', () => {
+  test('rejects limiting a client to a subset of instances with a consistent-hash policy, which needs all of them', () => {
     const conflictingOptions = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
     expect(() => checkBalancingOptions(conflictingOptions)).toThrow(
       errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),

@@ -12,7 +12,7 @@ import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom } from './balancers/support.js';
 import { MAX_RANDOM, makeInstances } from './health/fixtures.js';
 
-test('calls that panic mode routes past the probe limit of a half-open breaker are released normally', async () => {
+test('calls sent in panic mode to a half-open instance beyond its probe limit leave no in-flight count behind when cancelled', async () => {
   const time = new TestTime();
   const balancing = new LoadBalancer(
     {
@@ -122,7 +122,7 @@ test('a half-open primary gets only its probe calls, and the failover instance g
   balancing.close();
 });
 
-test('retries go to a healthy instance, even in panic mode', () => {
+test('a retry goes to a healthy instance even while first attempts may go to unhealthy ones (panic mode)', () => {
   const { balancing, acquireMany } = setUpWithOpenBreakers(3, ['i0', 'i1'], { panicPercent: 50 });
   expect(balancing.summary.isPanic).toBe(true);
   expect(new Set(acquireMany(50).ids).size).toBe(3);

@@ -47,7 +47,7 @@ function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitW
 }
 
 describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
-  'with %j',
+  'instance selection with the balancing options %j',
   (options) => {
     test.each<[string, Fields[], string]>([
       ['only the instance that is UP', [{ state: 'DOWN' }, { state: 'DRAINING' }, {}], 'c'],
@@ -62,11 +62,11 @@ describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
       ['no drained suspect', [{ ...SUSPECT, state: 'DRAINING' }, SUSPECT], 'b'],
       ['restored instances until half have registered', [RESTORED, RESTORED, {}], 'abc'],
       ['no restored instance after half have registered', [RESTORED, {}], 'b'],
-    ])('a pick selects %s', (_, fields, ids) => {
+    ])('the load balancer picks %s', (_, fields, ids) => {
       expect(setUp(fields, options).getPickedIds()).toBe(ids);
     });
 
-    test('an unhealthy endpoint is preferred to an instance that is no endpoint', () => {
+    test('the load balancer picks an unhealthy routable instance rather than one that is DOWN, has weight 0 or gets no traffic under a split', () => {
       const { balancing, getPickedIds } = setUp(
         [{}, { weight: 0 }, { state: 'DOWN' }, NEW],
         options,
@@ -78,7 +78,7 @@ describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
   },
 );
 
-test('a tag filter applies before the routing rules for weights and splits', () => {
+test('a pick by tag finds a matching instance even if its weight is 0 and the traffic split gives it no traffic', () => {
   expect(setUp([{}, { ...NEW, weight: 0 }], {}, 0).getPickedIds({ tags: { v: '2' } })).toBe('b');
 });
 
@@ -86,7 +86,7 @@ test.each<[string, Fields[], number, string]>([
   ['at 0 keeps calling the suspects of the old version', [SUSPECT, NEW], 0, 'a'],
   ['at 100 falls back when the new version is down', [{}, { ...NEW, state: 'DOWN' }], 100, 'a'],
   ['at 50 gives no share to a side with weight 0', [{}, { ...NEW, weight: 0 }], 50, 'a'],
-])('a split %s', (_, fields, weight, ids) => {
+])('a traffic split with the new version %s', (_, fields, weight, ids) => {
   expect(setUp(fields, {}, weight).getPickedIds()).toBe(ids);
 });
 
@@ -102,7 +102,7 @@ test('STARTING instances do not cause traffic to spill over to another zone', ()
   expect(setUp(fields, { zone: 'here' }).getPickedIds()).toBe('a');
 });
 
-test('the only instance that is UP is not ejected', () => {
+test('the only instance that is UP is not ejected from load balancing after consecutive errors', () => {
   const { balancing } = setUp([{}, { state: 'DOWN' }]);
   for (let i = 0; i < 5; i++) balancing.acquire()!.report('error');
   expect(balancing.describe('a').ejectedForMs).toBe(0);
@@ -117,7 +117,7 @@ test('slow start begins when an instance becomes UP, not when it registers', asy
   expect(balancing.describe('b').slowStartFactor).toBe(0.2);
 });
 
-test('an instance that becomes a suspect keeps its health record', () => {
+test('an instance that was ejected for errors stays ejected when the cluster marks it as timed out (suspect)', () => {
   const { balancing, getPickedIds } = setUp([{}, {}]);
   for (let i = 0; i < 5; i++) balancing.acquire({ exclude: ['b'] })!.report('error');
   balancing.setInstances(makeInstances([SUSPECT, SUSPECT]));

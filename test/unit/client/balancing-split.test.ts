@@ -101,7 +101,7 @@ describe('traffic share of a new version', () => {
     expect(pickVersionByTag('7')).toBe('7');
   });
 
-  test('a split has no effect while one of its sides has no instances', () => {
+  test('a traffic split has no effect while the old or the new version has no instances', () => {
     const { balancing, getVersion, setWeight } = setUp(0, makeServers(2, '8'));
     expect(getVersion(balancing.pick())).toBe('8');
     balancing.setInstances(makeServers(2, '9'));
@@ -113,7 +113,7 @@ describe('traffic share of a new version', () => {
 describe('when a version fails', () => {
   const balancing = { ejection: { maxPercent: 100 } };
 
-  test('users fall back to the old version while the new one is ejected and then return, without panic mode', async () => {
+  test('users fall back to the old version while all instances of the new one are ejected for errors, and return afterwards', async () => {
     const fixture = setUp(25, [...makeServers(6, '7'), ...makeServers(2, '8')], { balancing });
     const users = fixture.getNewVersionKeys();
     fixture.failInstance('v8-0');
@@ -142,7 +142,7 @@ describe('when a version fails', () => {
   );
 });
 
-test('a subset is chosen separately within each version of a split', () => {
+test('under a traffic split, a client picks its subset of instances separately for each version', () => {
   const largeFleet = [...makeServers(40, '7'), ...makeServers(40, '8')];
   const fixture = setUp(50, largeFleet, { balancing: { subset: 3 } });
   const count = () => {

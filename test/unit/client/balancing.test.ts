@@ -161,7 +161,7 @@ test('failover by registration order uses only the first instance, and the next 
   expect([picks(50), balancing.summary.tier]).toEqual([new Set(['b']), 'b']);
 });
 
-test('a pick that is disposed without a report does not affect health or latency statistics', () => {
+test('an instance that is acquired and released without a reported result keeps its health and latency statistics', () => {
   const { balancing, events } = setUp({}, ...THREE_INSTANCES);
   for (let i = 0; i < 100; i++) balancing.acquire()![Symbol.dispose]();
   expect(events).toEqual([]);
@@ -179,7 +179,7 @@ test('the retry budget is a percentage of the calls plus a minimum per second', 
   balancing.acquire({ attempt: 2 })!.report('ok');
 });
 
-test('a repeated call is rejected when retries are disabled', () => {
+test('the load balancer rejects a retry with OVERLOADED when retries are disabled', () => {
   const { balancing } = setUp({ balancing: { retry: false } }, ...THREE_INSTANCES);
   balancing.acquire()!.report('error');
   expect(() =>
@@ -189,7 +189,7 @@ test('a repeated call is rejected when retries are disabled', () => {
   );
 });
 
-describe('a subset', () => {
+describe('a client that is limited to a subset of the instances', () => {
   const fiftyInstances = Array.from({ length: 50 }, (_, i) => instance({ id: `i${i}` }));
   const getSubsetIds = ({ subset }: { readonly subset: readonly Instance[] | undefined }) =>
     subset!.map(({ id }) => id);
@@ -207,11 +207,11 @@ describe('a subset', () => {
     expect(getSubsetIds(balancing)).toEqual(before);
   });
 
-  test('there is no subset unless one is configured', () => {
+  test('a client is not limited to a subset of the instances unless a subset size is configured', () => {
     expect(setUp({}, ...fiftyInstances).balancing.subset).toBeUndefined();
   });
 
-  test('a pick goes outside the subset when all of it is excluded, and fails only when no instance is left', () => {
+  test("a pick goes outside the client's subset when all instances in it are excluded, and fails only when no instance is left", () => {
     const { balancing } = setUp({ balancing: { subset: 1 } }, ...fiftyInstances);
     const exclude: string[] = [];
     for (const _ of fiftyInstances) exclude.push(balancing.pick({ exclude })!.instance.id);
@@ -238,7 +238,7 @@ describe('a subset', () => {
   });
 });
 
-test('an avoided instance is picked only in panic mode, until all of its avoid handles are disposed', () => {
+test('an instance passed to avoid() gets no calls unless too few others are healthy, until every avoid() on it is disposed', () => {
   const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...THREE_INSTANCES);
   const avoidHandles = [balancing.avoid('a'), balancing.avoid('a')];
   expect(picks(100)).toEqual(new Set(['b', 'c']));

@@ -32,7 +32,7 @@ describe('staying with a busy member', () => {
     expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
-  test('a client stays with a member that is unresponsive for about as long as the other takes to respond', async () => {
+  test('a client does not switch members when its own stalls for about as long as the other member takes to respond', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const status = { hasQuorum: true, disk: 'ok', corrupt: false };
@@ -79,7 +79,7 @@ describe('staying with a busy member', () => {
   });
 });
 
-test('a client stays with a member that is leaderless for about as long as the other takes to respond', async () => {
+test('a client does not switch members when its own has no leader for about as long as the other member takes to respond', async () => {
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const status = { hasQuorum: true, disk: 'ok', corrupt: false };

@@ -85,7 +85,7 @@ test('a call that gets no instance emits an event with the error code', () => {
   ]);
 });
 
-test('emits no call events after the listener is disposed or the view is closed', () => {
+test('no call events are emitted after the listener is disposed or the load balancer is closed', () => {
   const { balancing, calls, subscription, acquire } = setUp('a');
   const pickBeforeDispose = acquire({});
   subscription[Symbol.dispose]();

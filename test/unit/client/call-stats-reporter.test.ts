@@ -85,7 +85,7 @@ test('call stats that no member accepted are included in the next report', async
   expect(fixture.rows).toEqual([[{ name: 'web/a', count: 2 }]]);
 });
 
-test('calls of a split service are counted by split and version, even when instances are aggregated', async () => {
+test('call statistics under a traffic split stay separate per split and version, even when instances are summed to fit a report', async () => {
   const fixture = new ReporterFixture();
   for (let i = 0; i < CALL_REPORT_ROWS_MAX; i++) {
     fixture.call(`web/old-${i}`, 1, 'x/5');
@@ -106,7 +106,7 @@ test('calls of a split service are counted by split and version, even when insta
     );
 });
 
-test('failures of a new version are reported within a second, up to eight in a row, then at most at twice the normal rate', async () => {
+test('a client reports failures of a new version within a second, for up to eight reports, and then at most twice as often as usual', async () => {
   const fixture = new ReporterFixture();
   const fail = () => {
     fixture.call('web/a', 1, 'x/5', true);
@@ -139,7 +139,7 @@ test('closing the call stats reporter flushes the remaining calls exactly once',
   expect(fixture.rows).toEqual([[{ name: 'web/a', count: 1 }]]);
 });
 
-test('with too many instances, reports the busiest individually and sums the rest by service, losing no call', async () => {
+test('a call statistics report with too many instances lists the busiest individually and sums the rest by service, losing no call', async () => {
   const fixture = new ReporterFixture();
   let calls = 0;
   for (let i = 0; i < 1_000; i++)

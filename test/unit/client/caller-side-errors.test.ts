@@ -63,7 +63,7 @@ describe('a call that fails because the caller is out of file descriptors', () =
     await failureAssertion;
   });
 
-  test('the EMFILE backoff ends at the deadline with the EMFILE error, or on abort with ABORTED', async () => {
+  test('a call waiting to retry after running out of file descriptors fails with that error at its deadline, or with ABORTED on abort', async () => {
     const { deps, time, results } = setUp();
     const timedOutCall = runWithRetries(deps, () => Promise.reject(createEmfileError()), {
       timeoutMs: 30,

@@ -12,7 +12,7 @@ import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seededRandom } from './balancers/support.js';
 
-test('calls are counted by version and split weight, and only a failure of the new version triggers an early report', () => {
+test('under a traffic split, calls are counted by version and percentage, and only a failure of the new version is reported early', () => {
   const recordedStats: Omit<CallStatsEntry, 'service'>[] = [];
   let urgentReports = 0;
   const configAtWeight = (weight: number) => {

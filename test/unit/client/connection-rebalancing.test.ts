@@ -27,7 +27,7 @@ async function countMovingClients(
   return count;
 }
 
-test('the share of clients that move is just enough to balance two members', async () => {
+test("just enough clients move to a less loaded member to even out the two members' connections", async () => {
   expect(await countMovingClients(1_000, 0)).toBe(50);
   expect(await countMovingClients(1_000, 400)).toBe(30);
 });

@@ -11,7 +11,7 @@ import {
 } from '../../support/client/connection-setup.js';
 
 describe('the implicit session of a client', () => {
-  test('a lost implicit session is replaced: in-flight writes have an unknown outcome, and later ones succeed', async () => {
+  test("when the client's automatic session expires, in-flight writes fail with an unknown outcome, and later writes succeed on a new session", async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;
@@ -26,7 +26,7 @@ describe('the implicit session of a client', () => {
     expect(cluster.applied).toEqual(['/x=first', '/x=third']);
   });
 
-  test('an implicit session is kept alive while in use, and released when idle', async () => {
+  test('the session that a client opens automatically for writes is kept alive while in use, and released when idle', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     await time.advance(8_000);
@@ -60,7 +60,7 @@ describe('the implicit session of a client', () => {
     expect(cluster.applied.at(-1)).toBe('/x=fourth');
   });
 
-  test('a session reattaches after one unexpected MOVED, and treats a second one as a takeover by another process', async () => {
+  test('a client reclaims its session after one unexpected MOVED error, and gives the session up after a second', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const bumpAttachEpoch = () => {
@@ -80,7 +80,7 @@ describe('the implicit session of a client', () => {
 describe('an explicit session', () => {
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
 
-  test('a session tolerates its own delayed attach requests, but is LOST when another process keeps taking it over', async () => {
+  test('a session survives its own delayed reconnect requests, but is LOST when another process keeps taking it over', async () => {
     const { cluster, time, connection, tree } = setUp({ session, endpoints: [A] });
     const members = [...cluster.members.values()];
     for (const member of members) member.isHung = true;

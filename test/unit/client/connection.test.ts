@@ -285,7 +285,7 @@ describe('call deadlines', () => {
     expect((await set).stat.version).toBe(1);
   });
 
-  test('a timed-out write keeps its sequence number, is resolved later, and precedes later writes', async () => {
+  test('a write that timed out is still applied once the members recover, before any later write', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;

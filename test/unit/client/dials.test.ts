@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { A, setUp } from '../../support/client/connection-setup.js';
 
-test('each concurrent dial extends the connect timeout of the others, up to a limit', () => {
+test('each concurrent connection attempt in a process extends the connect timeout of the others, up to a limit', () => {
   const dials = new DialCounter();
   expect(dials.allowanceMs).toBe(0);
   const finishCallbacks = Array.from({ length: 101 }, () => dials.start());
@@ -34,12 +34,12 @@ async function countDialAttempts(concurrentDials: number): Promise<number> {
   return member.connections;
 }
 
-test('a slow dial is retried when the process has few concurrent dials, and awaited when it has many', async () => {
+test('a slow connection attempt is retried when the process has few concurrent attempts, and awaited when it has many', async () => {
   expect(await countDialAttempts(0)).toBeGreaterThan(1);
   expect(await countDialAttempts(500)).toBe(1);
 });
 
-test('a slow dial that only watches are waiting for times out like any other', async () => {
+test('a slow connection attempt times out and is retried even if only watches are waiting for it', async () => {
   const { cluster, time, tree } = setUp({ endpoints: [A] });
   const member = cluster.member(A);
   member.isHung = true;

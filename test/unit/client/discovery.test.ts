@@ -89,7 +89,7 @@ describe('discovery view', () => {
     expect(extractStates(updates)).toEqual(['LIVE', 'STALE', 'LIVE']);
   });
 
-  test('a STALE view becomes LIVE only on confirmation by a leader, not on late events or snapshots', () => {
+  test('a STALE instance list becomes LIVE only when a leader confirms it, not when delayed events or snapshots arrive', () => {
     const { discovery, watch } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.markStale(1_600);
@@ -109,7 +109,7 @@ describe('discovery view', () => {
     expect(discovery.state).toBe('STALE');
   });
 
-  test('a view updated by a read ignores older events and snapshots from a lagging watch', async () => {
+  test('an instance list updated by a linearizable read ignores older events and snapshots from a lagging watch', async () => {
     const { discovery, watch, reads, updates } = setUp();
     watch.receive(snapshot(5, []));
     const read = { ...decodeInstance(toTreeNode(node('b')))!, createRevision: asRevision(20) };
@@ -145,7 +145,7 @@ describe('discovery view', () => {
 });
 
 describe('an empty instance list', () => {
-  test('an empty resync snapshot is trusted when the service has instances but none matches the filter', () => {
+  test('after missed events, the client accepts an empty instance list at once if the service has instances that its filter excludes', () => {
     const { discovery, watch, updates } = setUp({ states: ['UP'] });
     const service = { ...node('a'), path: '/services/s', data: Buffer.alloc(0) };
     watch.receive(snapshot(5, [service, node('a')]));
@@ -155,7 +155,7 @@ describe('an empty instance list', () => {
     expect([discovery.state, updates.at(-1)]).toEqual(['LIVE', 'LIVE ']);
   });
 
-  test('a view becomes CONFIRMED_EMPTY only after a linearizable read', async () => {
+  test('the client reports a service as CONFIRMED_EMPTY only after a linearizable read', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, []));
     expect(discovery.state).not.toBe('CONFIRMED_EMPTY');
@@ -164,7 +164,7 @@ describe('an empty instance list', () => {
     expect(discovery.state).toBe('CONFIRMED_EMPTY');
   });
 
-  test('an empty resync snapshot does not replace the known instances until a read confirms it', async () => {
+  test('an empty instance list received after missed events does not replace the known instances until a read confirms it', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -174,7 +174,7 @@ describe('an empty instance list', () => {
     expect(discovery.pick().id).toBe('a');
   });
 
-  test('a view stays STALE after an empty resync snapshot until a read confirms it, despite bookmarks', async () => {
+  test('an empty instance list received after missed events leaves the client STALE until a read confirms it, even if the watch is up to date', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -185,7 +185,7 @@ describe('an empty instance list', () => {
     expect([discovery.state, discovery.instances.length]).toEqual(['CONFIRMED_EMPTY', 0]);
   });
 
-  test('a join after an empty resync snapshot replaces the previously known instances', async () => {
+  test('an instance that registers while an empty list awaits confirmation replaces the previously known instances', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -195,7 +195,7 @@ describe('an empty instance list', () => {
     expect([discovery.state, discovery.instances.map(({ id }) => id)]).toEqual(['LIVE', ['b']]);
   });
 
-  test('an empty resync snapshot is not confirmed by a read with an older revision', async () => {
+  test('a read at an older revision does not confirm an empty instance list, so the client keeps its known instances', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(2, []));
     watch.receive(event(5, 0, node('a')));
@@ -262,7 +262,7 @@ describe('waiting for a discovery view', () => {
     await timeoutAssertion;
   });
 
-  test('ready() does not count suspects, and mentions them in its timeout error', async () => {
+  test('ready() does not count timed-out (suspect) instances, and mentions them in its timeout error', async () => {
     const { discovery, watch, time } = setUp();
     watch.receive(
       snapshot(5, [timedOutSuspectNode('a'), timedOutSuspectNode('b'), suspectNode('c')]),

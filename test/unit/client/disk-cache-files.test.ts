@@ -55,7 +55,7 @@ describe('the disk cache format', () => {
     });
   });
 
-  test('the disk cache format preserves the suspect and restored flags', () => {
+  test('the disk cache preserves whether an instance had timed out or was restored from a backup', () => {
     const timedOut: Instance = { ...instance('a'), suspect: true };
     const restored: Instance = { ...instance('b'), suspect: true, restored: true };
     const cachedList = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });

@@ -34,7 +34,7 @@ describe('writing the disk cache', () => {
     await diskCache.close();
   });
 
-  test('on close, the disk cache writes the list that each view had when it ended', async () => {
+  test("on close, the disk cache writes each service's instance list as it was when the client stopped watching it", async () => {
     const { diskCache, read } = createDiskCache(createCacheDir());
     const { source: listSource, saveRequest } = createListSource(cachedInstanceList());
     const cacheEntry = diskCache.open(saveRequest);
@@ -62,7 +62,7 @@ describe('writing the disk cache', () => {
     await diskCache.close();
   });
 
-  test('the disk cache writes nothing for a view that has no trustworthy list', async () => {
+  test('the disk cache writes nothing for a service whose instance list is not yet known', async () => {
     const dir = createCacheDir();
     const { diskCache } = createDiskCache(dir);
     diskCache.open(createListSource(undefined).saveRequest).markDirty();

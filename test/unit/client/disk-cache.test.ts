@@ -71,7 +71,7 @@ describe('a view that starts from the disk cache', () => {
   test.each([
     ['keeps serving a recent cached list', 5_000, 'abc'],
     ['drops a cached list older than ten minutes', 700_000, 'bx'],
-  ])('after the cluster is restored from a backup, a view %s', async (_, ageMs, ids) => {
+  ])('after the cluster is restored from a backup, a client that started from its disk cache %s', async (_, ageMs, ids) => {
     const { known, watch, stream } = await startWithDiskCache(cachedInstanceList(), ageMs);
     stream.history = 'c2.1';
     watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
@@ -147,7 +147,7 @@ describe('a view that starts from the disk cache', () => {
     expect(formatCache(known)).toBe('CONFIRMED_EMPTY ');
   });
 
-  test('accepts a much smaller list from the cluster, which already applies self-preservation', async () => {
+  test("a client replaces its disk-cached instance list with the cluster's, even if the cluster's is much smaller", async () => {
     const { known, watch } = await startWithDiskCache(
       cachedInstanceList({ instances: instances('abcdef') }),
       60_000,
@@ -212,7 +212,7 @@ describe('what a view writes to the disk cache', () => {
     expect(confirmedIds).toBe('');
   });
 
-  test('a cached list is readable when the view was STALE for a fractional number of milliseconds', async () => {
+  test("the disk cache file stays readable when the instance list's age is a fractional number of milliseconds", async () => {
     const storedList = await getPersistedIds(({ watch }) => {
       watch.receive(snapshot(4, nodes('abc')));
       watch.markStale(1_600.25);
@@ -220,7 +220,7 @@ describe('what a view writes to the disk cache', () => {
     expect(storedList).toBe('abc');
   });
 
-  test('a view persists nothing before a member has responded', async () => {
+  test('a client writes no instance list to its disk cache before a member has responded', async () => {
     expect(await getPersistedIds(() => undefined)).toBeUndefined();
   });
 });

@@ -29,7 +29,7 @@ describe('choosing a member', () => {
     expect(endpoints.choose(1_000)!.endpoint).toBe('a:1');
   });
 
-  test('a member that failed a while ago is retried as the spare, but not as the primary connection', () => {
+  test("a member that failed a while ago is eligible for the client's backup connection, but not for its primary one", () => {
     const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], minRandom);
     endpoints.recordFailure('a:1', 0);
     expect(endpoints.chooseStandby('b:1', 2_900)!.endpoint).toBe('c:1');
@@ -70,7 +70,7 @@ describe('choosing a member', () => {
     expect(endpoints.choose(0)!.waitMs).toBe(0);
   });
 
-  test('no spare member is chosen when the only member is already in use', () => {
+  test('no member is chosen for a backup connection when the only member is already in use', () => {
     expect(new Endpoints(['a:1'], minRandom).chooseStandby('a:1', 0)).toBeUndefined();
   });
 });

@@ -37,7 +37,7 @@ test('a client defers opening a spare connection while its event loop lags, and 
   expect(links.standby?.endpoint).toBe(B);
 });
 
-test('a lagging client also defers a spare connection that became due while it switched members', async () => {
+test('a client with event loop lag defers opening a backup connection, even if one became due while it switched members', async () => {
   const { cluster, time, links } = setUp();
   const first = links.getActiveChannel() as Channel;
   await time.advance(11_000);

@@ -73,7 +73,7 @@ describe('a watch that starts with a snapshot', () => {
     expect(emitted).toMatchObject({ nodes: [{ path: '/s/a' }, { path: '/s/b' }] });
   });
 
-  test('changes to nodes that a chunked snapshot has already passed are merged into the snapshot', () => {
+  test('changes that arrive between the chunks of a snapshot are merged into the snapshot', () => {
     const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/a', '/s/b'], { complete: false }));
     expect(feed.receive(events(6, ['deleted', '/s/a'], ['created', '/s/0']))).toEqual([]);
@@ -119,14 +119,14 @@ describe('changes', () => {
 });
 
 describe('after missed events', () => {
-  test('a snapshot that replaces missed events is flagged as a resync even if the member did not flag it', () => {
+  test('a watch marks a snapshot that replaces missed events with resync: true, even if the member did not', () => {
     const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/a']));
     const [resyncSnapshot] = feed.receive(snapshot(50, ['/s/b']));
     expect(resyncSnapshot).toMatchObject({ revision: 50, resync: true });
   });
 
-  test('a watch whose buffered events were dropped restarts with a resync snapshot', () => {
+  test('a watch whose buffered events were dropped requests a new snapshot and marks it with resync: true', () => {
     const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.requireResync();
@@ -147,7 +147,7 @@ describe('after missed events', () => {
     expect(feed.receive(events(21, ['created', '/s/b']))[0]).toMatchObject({ type: 'change' });
   });
 
-  test('a bookmark at the last seen revision shows that a lagging member has caught up', () => {
+  test("a watch holds back a lagging member's snapshot until the member confirms the last revision that the watch had seen", () => {
     const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.confirm(20);
@@ -161,7 +161,7 @@ describe('after missed events', () => {
 describe('a watch that starts from a revision of another cluster epoch', () => {
   const epochChanged = { resync: true, epochChanged: true };
 
-  test('a watch from another cluster epoch emits a resync snapshot immediately and continues from it', () => {
+  test('a watch resumed from a revision of another cluster epoch emits the new snapshot at once, although its revision is lower', () => {
     const feed = createChildrenFeed(1_000);
     const [emitted] = feed.receive(snapshot(10, ['/s/a'], epochChanged));
     expect(emitted).toMatchObject({ type: 'snapshot', revision: 10, resync: true });

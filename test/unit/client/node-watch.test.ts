@@ -64,7 +64,7 @@ test.each([97, 98])(
 );
 
 test.each([OWN_INCARNATION, OWN_INCARNATION + 2])(
-  'a node in a different cluster is never treated as the own registration, even with incarnation %i',
+  'a registration never mistakes a node at the same path in a different cluster for its own, even with incarnation %i',
   (incarnation) => {
     const { deps, callbackLog, deliverSnapshot } = watchRegistration();
     deliverSnapshot(OWN_INCARNATION);

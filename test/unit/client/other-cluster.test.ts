@@ -64,7 +64,7 @@ function replaceCluster(
 }
 
 describe('a client with one endpoint', () => {
-  test('a client switches to a new cluster at its only endpoint, with resync snapshots, a new session and one warning', async () => {
+  test('a client switches to a new cluster at its only endpoint, reloads its watches, opens a new session and warns once', async () => {
     const fixture = start([A]);
     const { time, tree, connection, links, warnings } = fixture;
     const events = recordWatchEvents(fixture);
@@ -101,7 +101,7 @@ describe('a client with one endpoint', () => {
     expect(await staleTransaction).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
   });
 
-  test('a client follows its cluster into a recovered epoch and never returns to the older one', async () => {
+  test('a client follows its cluster to the new epoch after disaster recovery, and refuses members of the older epoch', async () => {
     const fixture = start([A]);
     const { cluster, time, tree, links } = fixture;
     await tree.set('/s/old', 'x');
@@ -130,7 +130,7 @@ describe('a client whose endpoints belong to two clusters', () => {
     expect(cluster.applied).toEqual([]);
   });
 
-  test('a client checks the cluster of another endpoint only if the first member reports it as unreachable', async () => {
+  test('a client verifies which cluster a second endpoint belongs to only if the first member reports that endpoint as unreachable', async () => {
     const { Members } = services.Cluster;
     const queriesSecondMember = async (role: string) => {
       const { tree, cluster } = start([A, B]);

@@ -54,7 +54,7 @@ describe('an outbox', () => {
     expect(outbox.hasNext(true)).toBe(true);
   });
 
-  test('after a rewind, unresolved writes are resent with the same sequence numbers and new request IDs', () => {
+  test('after a stream is lost, unanswered writes are resent with the same sequence numbers and new request IDs', () => {
     const outbox = new Outbox();
     const operations = [makeOperation(true), makeOperation(true), makeOperation(true)];
     for (const item of operations) outbox.push(item);
@@ -120,7 +120,7 @@ describe('an outbox', () => {
     expect(outbox.isEmpty).toBe(true);
   });
 
-  test('the count of queued bytes stays correct across repeated rewinds', () => {
+  test("the outbox's count of queued bytes stays correct when operations are resent repeatedly", () => {
     const outbox = new Outbox();
     const [first, second] = [makeOperation(true), makeOperation(false, 40 * 1024 * 1024)];
     outbox.push(first);

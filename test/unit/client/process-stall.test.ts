@@ -11,7 +11,7 @@ import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import { nodes, snapshot } from '../../support/client/service-cache-setup.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
 
-test('a view that was not confirmed for too long reads as STALE immediately after a process stall', () => {
+test('a cached instance list reads as STALE immediately after a long process stall, before any timer fires', () => {
   const time = new TestTime();
   const ignore = () => undefined;
   const deps = { random: firstChoice, seen: { revision: 0, history: '' }, onChanged: ignore };

@@ -155,7 +155,7 @@ describe('a watch', () => {
     for await (const _ of watch) expect.unreachable('the watch was closed');
   });
 
-  test('a watch that overflows its buffer restarts with a resync snapshot when its reader resumes', async () => {
+  test('a watch that overflows its buffer restarts with a fresh snapshot when its reader resumes', async () => {
     const { watch, running, emitChanges } = setUpWatch({ buffer: 4 });
     const events = watch[Symbol.asyncIterator]();
     watch.receive(snapshot(1));
@@ -245,7 +245,7 @@ describe('an instance event stream', () => {
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
-  test('an instance event stream that is read too slowly continues with a resync snapshot', async () => {
+  test('an instance event stream that is read too slowly skips the missed events and continues with a fresh snapshot', async () => {
     const { instanceEvents, watchFixtures } = watchInstances({ buffer: 2 });
     const events = instanceEvents[Symbol.asyncIterator]() as AsyncIterator<InstanceEvent>;
     const first = events.next();

@@ -167,7 +167,7 @@ function loseSession({ cluster }: ReturnType<typeof setUpPool>): () => void {
 }
 
 describe('updating a registration', () => {
-  test('an update during re-registration waits for it and is not mistaken for a takeover', async () => {
+  test('an update made while an instance is re-registering waits until it is registered, and then succeeds', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     cluster.expireSessions();
     for (const stream of cluster.member(A).streams)

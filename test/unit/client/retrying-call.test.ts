@@ -55,7 +55,7 @@ function connectionRefusedError(): Error {
   return Object.assign(new Error('fetch failed'), { cause: { code: 'ECONNREFUSED' } });
 }
 
-describe('a call to an instance', () => {
+describe('SDK calls to a load-balanced instance', () => {
   test('a call counts as in flight until it ends, whether it succeeds or fails', async () => {
     const deps = createFakePool('a');
     const result = await runWithRetries(deps, async () => deps.active()[0]);
@@ -100,7 +100,7 @@ describe('a call to an instance', () => {
     await expect(call).rejects.toThrow('fetch failed');
   });
 
-  test('a response that arrives during a stall of the caller is used, and the instance is not penalized', async () => {
+  test('a response that arrives while the calling process is paused past its timeout is used, and the instance is not marked as failed', async () => {
     const clock = new TestTime();
     const deps = { ...createFakePool('a', 'b'), time: clock };
     let resolveResponse = (_: string): void => undefined;
@@ -116,7 +116,7 @@ describe('a call to an instance', () => {
     expect(deps.results).toEqual(['a ok']);
   });
 
-  test('a call that still has no response shortly after a stall of the caller fails with TIMEOUT', async () => {
+  test('a call fails with TIMEOUT if it still has no response shortly after the calling process resumes from a pause', async () => {
     const clock = new TestTime();
     const deps = { ...createFakePool('a'), time: clock };
     const call = runWithRetries(deps, () => new Promise(() => undefined), { timeoutMs: 500 });
@@ -162,7 +162,7 @@ describe('a call to an instance', () => {
     expect(calls).toBe(1);
   });
 
-  test('a call is not retried when the refused connection was to a port of another service', async () => {
+  test('a call is not retried when its callback fails to connect to a port that does not belong to the picked instance', async () => {
     const attempts: number[] = [];
     const refusedAt = (port: number) => async () => {
       attempts.push(port);
@@ -193,7 +193,7 @@ describe('a call to an instance', () => {
     expect(deps.active()).toEqual([0]);
   });
 
-  test('aborting a call aborts the signal of the attempt and removes the listener from the signal of the caller', async () => {
+  test('aborting a call also aborts its current attempt and leaves no listener on the AbortSignal that was passed in', async () => {
     const controller = new AbortController();
     const { signal } = controller;
     let attemptSignal: AbortSignal | undefined;
@@ -300,7 +300,7 @@ describe('the result that a call reports for its instance', () => {
   });
 });
 
-describe('a value that the function returns', () => {
+describe('classification of the value that a call callback returns as success or failure', () => {
   test('a returned response with status 500 counts as a failure, and is passed on unread without a retry', async () => {
     const deps = createFakePool('a', 'b');
     const response = await runWithRetries(
@@ -373,7 +373,7 @@ describe('the buffer of a watch', () => {
 });
 
 describe('an observable state', () => {
-  test('a state iterator yields the current value, each distinct change, and the final value', async () => {
+  test('iterating over an observable value yields the current value, each distinct change, and the final value', async () => {
     const cell = new ObservableValue('one');
     const observedValues: string[] = [];
     const done = (async () => {
@@ -390,7 +390,7 @@ describe('an observable state', () => {
     expect(observedValues).toEqual(['one', 'two', 'three', 'end']);
   });
 
-  test('aborting a state iterator ends it and removes its abort listener', async () => {
+  test('aborting the iteration over an observable value ends it and removes its abort listener', async () => {
     const cell = new ObservableValue(1);
     const controller = new AbortController();
     const values = cell.values(controller.signal);

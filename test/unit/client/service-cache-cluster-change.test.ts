@@ -27,7 +27,7 @@ function startLiveView(ids: string) {
   return { ...view, replaceCluster };
 }
 
-test('after a cluster change, a view takes the new list whatever its revision, and drops all old instances', () => {
+test('when the cluster is replaced, the service cache of the client takes the new instance list whatever its revision, and drops all old instances', () => {
   const { known, watch, replaceCluster, observedStates } = startLiveView('abcdef');
   replaceCluster();
   watch.receive(snapshot(4, nodes('z')));
@@ -36,7 +36,7 @@ test('after a cluster change, a view takes the new list whatever its revision, a
   expect(observedStates).toEqual(['STALE abcdef', 'STALE z', 'LIVE z']);
 });
 
-test('after a cluster change, a view keeps the old list as STALE until the new empty list is confirmed', async () => {
+test('when the cluster is replaced by an empty one, the service cache keeps its old instances as STALE until a read confirms that there are none', async () => {
   const { known, watch, replaceCluster, reads, observedStates, time } = startLiveView('abc');
   replaceCluster();
   watch.receive(snapshot(1, []));
@@ -49,7 +49,7 @@ test('after a cluster change, a view keeps the old list as STALE until the new e
   expect([formatCache(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
 });
 
-test('after a cluster change, an empty read answered by the old cluster does not confirm an empty list', async () => {
+test('when the cluster is replaced, an empty read result from the old cluster does not clear the service cache', async () => {
   const { known, watch, replaceCluster, reads, time } = startLiveView('abc');
   replaceCluster();
   watch.receive(snapshot(1, []));
@@ -59,7 +59,7 @@ test('after a cluster change, an empty read answered by the old cluster does not
   expect(formatCache(known)).toBe('STALE abc');
 });
 
-test('after a cluster change, a view lists servers as they register with the new cluster', () => {
+test('when the cluster is replaced, the service cache lists instances as they register with the new cluster', () => {
   const { known, watch, replaceCluster, observedStates } = startLiveView('abc');
   replaceCluster();
   watch.receive(snapshot(1, []));
@@ -70,7 +70,7 @@ test('after a cluster change, a view lists servers as they register with the new
   expect(observedStates).toEqual(['STALE abc', 'LIVE a', 'LIVE ab']);
 });
 
-test('after disaster recovery of the same cluster, a view keeps the servers that have not re-registered yet', () => {
+test('after disaster recovery of the same cluster, the service cache keeps the instances that have not re-registered yet', () => {
   const { known, watch, replaceCluster } = startLiveView('abcdef');
   replaceCluster('c1.2.m');
   watch.receive(snapshot(4_000_000, nodes('a')));

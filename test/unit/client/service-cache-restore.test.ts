@@ -37,7 +37,7 @@ function startLiveView(ids: string, history = RESTORED_EPOCHS[0]!) {
 }
 
 test.each(RESTORED_EPOCHS)(
-  'after a restore, a view keeps its previous list and updates it as instances re-register (%s)',
+  'after a restore from backup, the service cache keeps its previous instance list and updates it as instances re-register (cluster epoch %s)',
   (history) => {
     const { known, watch, restore, observedStates } = startLiveView('acd', history);
     restore([suspectNode('a', { port: 9 }), suspectNode('b')]);
@@ -53,19 +53,19 @@ test.each(RESTORED_EPOCHS)(
   },
 );
 
-test('a view takes the list of a new cluster immediately if its suspects timed out rather than were restored', () => {
+test('the service cache immediately takes the instance list of a new cluster if none of its instances were restored from a backup', () => {
   const { known, restore } = startLiveView('ab');
   restore([timedOutSuspectNode('x'), node('y')]);
   expect(formatCache(known)).toBe('LIVE xy');
 });
 
-test('after a restore, a view includes suspects that timed out since the restore', () => {
+test('after a restore from backup, the service cache includes instances that timed out since the restore but are still listed', () => {
   const { known, restore } = startLiveView('a');
   restore([suspectNode('b'), timedOutSuspectNode('x')]);
   expect(formatCache(known)).toBe('LIVE ax');
 });
 
-test('one minute after a restore, a view drops the previous instances that have not re-registered', async () => {
+test('one minute after a restore from backup, the service cache drops its earlier instances that have not re-registered', async () => {
   const { known, watch, restore, time } = startLiveView('ac');
   restore(suspectNodes('ab'));
   watch.receive(events(2 ** 50 + 1, 'join', { ids: 'c' }));
@@ -76,7 +76,7 @@ test('one minute after a restore, a view drops the previous instances that have 
   expect(formatCache(known)).toBe('LIVE c');
 });
 
-test('one minute after a restore, a view takes the list of the cluster however few instances re-registered', async () => {
+test('one minute after a restore from backup, the service cache switches to the instance list of the cluster, even if only one instance re-registered', async () => {
   const { known, watch, restore, time } = startLiveView('abcdef');
   restore(suspectNodes('abcdef'));
   watch.receive(events(2 ** 50 + 1, 'change', { ids: 'a', cause: 'takeover' }));
@@ -87,7 +87,7 @@ test('one minute after a restore, a view takes the list of the cluster however f
   expect(formatCache(known)).toBe('LIVE a');
 });
 
-test('the pre-restore list stays in use across a resync and a second restore', () => {
+test('the service cache keeps using its instance list from before a restore, even across a resync and a second restore', () => {
   const { known, watch, restore, stream } = startLiveView('ac');
   restore(suspectNodes('ab'));
   watch.assembler.resetForNewEpoch();
@@ -99,13 +99,13 @@ test('the pre-restore list stays in use across a resync and a second restore', (
   expect(formatCache(known)).toBe('LIVE ac');
 });
 
-test('a view without a previous list reports the restored suspects', () => {
+test('a service cache that starts after a restore reports the instances from the backup, marked as suspect', () => {
   const view = setUp();
   view.watch.receive(snapshot(2 ** 50, suspectNodes('ab')));
   expect([joinIds(view.known.instances), view.known.instances[0]?.suspect]).toEqual(['ab', true]);
 });
 
-test('a view keeps its pre-restore list as STALE when yet another cluster reports no instances', () => {
+test('after a restore, the service cache keeps its earlier instance list as STALE when the cluster is replaced again by an empty one', () => {
   const { known, watch, stream, restore } = startLiveView('acd');
   restore(suspectNodes('ab'));
   stream.history = 'c3.1';

@@ -68,7 +68,7 @@ test.each<[keyof typeof UPDATES, string]>([
   expect(nextStates.map(({ source }) => source.type).join(' ')).toBe(expectedSources);
 });
 
-test('the service cache ignores a disk cache entry once a leader has confirmed the view', () => {
+test('the service cache ignores an instance list loaded from disk once a leader has confirmed its current list', () => {
   const confirmedByLeader = reduceCacheState(
     stateWithSource('view'),
     UPDATES['a leader confirmation'],
@@ -85,7 +85,7 @@ test('a closed service cache ignores all updates', () => {
   expect(toDiscoveryState(closed)).toBe('CLOSED');
 });
 
-test('a view is LIVE only when its member has a leader and no loss of instances is unconfirmed', () => {
+test('the service cache is LIVE only when its list comes from a member that has a leader and is not an unconfirmed empty list', () => {
   const statesForAllSources = (fields?: Partial<CacheState>): string =>
     (Object.keys(SOURCES) as CacheSource['type'][])
       .map((type) => toDiscoveryState(stateWithSource(type, fields)))

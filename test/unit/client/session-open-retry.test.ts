@@ -45,7 +45,7 @@ function getRequestedSecrets({ frames }: FakeMember): Set<string> {
 }
 
 test.each([1, 3])(
-  'retrying %i concurrent session opens until there is a leader reuses their secrets and leaks no session',
+  'retrying %i concurrent session opens while there is no leader reuses the session secrets, so no session is leaked',
   async (count) => {
     const { cluster, time, client } = setUp();
     cluster.member(A).hasNoLeader = true;

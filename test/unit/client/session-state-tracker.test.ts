@@ -13,14 +13,14 @@ function createAttachedTracker(options: SessionTiming): SessionStateTracker {
 }
 
 describe('a session without a grace period', () => {
-  test('a session is touched three times per timeout', () => {
+  test('the client sends three session heartbeats per session timeout', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     expect(tracker.touchDueMs).toBeCloseTo(10_000 / 3);
     tracker.sendTouch(4_000);
     expect(tracker.touchDueMs).toBeCloseTo(4_000 + 10_000 / 3);
   });
 
-  test('a session stays CONNECTED as long as its touches are acknowledged', () => {
+  test('a session stays CONNECTED as long as its heartbeats are acknowledged', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     for (let nowMs = 3_000; nowMs < 60_000; nowMs += 3_000) {
       tracker.onTouchAcked(tracker.sendTouch(nowMs), nowMs);
@@ -28,7 +28,7 @@ describe('a session without a grace period', () => {
     }
   });
 
-  test('a session is LOST at 95% of its timeout, counted from when the last acknowledged touch was sent', () => {
+  test('a session is LOST at 95% of its timeout, counted from when the last acknowledged heartbeat was sent', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     const touch = tracker.sendTouch(3_000);
     tracker.onTouchAcked(touch, 3_000);
@@ -37,7 +37,7 @@ describe('a session without a grace period', () => {
     expect(tracker.tick(12_500)).toBe('LOST');
   });
 
-  test('a LOST session stays LOST even if a touch or attach is acknowledged later', () => {
+  test('a LOST session stays LOST even if a heartbeat or reconnect is acknowledged later', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     const touch = tracker.sendTouch(9_000);
     tracker.tick(9_500);
@@ -46,7 +46,7 @@ describe('a session without a grace period', () => {
     expect(tracker.state).toBe('LOST');
   });
 
-  test('an acknowledged touch is not superseded by the late acknowledgement of an earlier one', () => {
+  test('a late acknowledgement of an older heartbeat does not move the last acknowledged heartbeat time backwards', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     const first = tracker.sendTouch(1_000);
     const second = tracker.sendTouch(2_000);
@@ -55,7 +55,7 @@ describe('a session without a grace period', () => {
     expect(tracker.lastAckedTouchAtMs).toBe(2_000);
   });
 
-  test('acknowledgements of touches sent on a previous attachment are ignored', () => {
+  test('acknowledgements of heartbeats sent on a previous connection of the session are ignored', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     const touch = tracker.sendTouch(5_000);
     tracker.onAttached(4_000, 5_000);
@@ -67,7 +67,7 @@ describe('a session without a grace period', () => {
 describe('a session with a grace period', () => {
   const options = { ...SESSION_OPTIONS, graceMs: 2_000 };
 
-  test('a session with a grace period is touched three times per grace period', () => {
+  test('the client sends three session heartbeats per grace period if the session has one', () => {
     expect(createAttachedTracker(options).touchIntervalMs).toBeCloseTo(2_000 / 3);
   });
 
@@ -81,7 +81,7 @@ describe('a session with a grace period', () => {
     expect(tracker.tick(9_500)).toBe('LOST');
   });
 
-  test('a SUSPENDED session becomes CONNECTED after an acknowledged touch or attach', () => {
+  test('a SUSPENDED session becomes CONNECTED after an acknowledged heartbeat or reconnect', () => {
     const tracker = createAttachedTracker(options);
     tracker.tick(3_000);
     tracker.onTouchAcked(tracker.sendTouch(3_000), 3_000);
@@ -92,7 +92,7 @@ describe('a session with a grace period', () => {
   });
 });
 
-test('an acknowledgement that arrives after its validity period leaves the session SUSPENDED', () => {
+test('a session stays SUSPENDED if a heartbeat or reconnect is acknowledged too late to prove that it is still alive', () => {
   const lateTouchTracker = createAttachedTracker({ ...SESSION_OPTIONS, graceMs: 2_000 });
   const touch = lateTouchTracker.sendTouch(600);
   lateTouchTracker.tick(1_900);
@@ -114,7 +114,7 @@ describe('a session whose opening waited for a leader', () => {
   }
 
   test.each([5_000, 9_000, 60_000])(
-    'a session whose open took %i ms is neither usable nor LOST, and is touched immediately',
+    'a session that took %i ms to open is neither usable nor LOST, and sends a heartbeat immediately',
     (waitMs) => {
       const tracker = createTrackerAttachedAfter(waitMs);
       expect(tracker.isUsable).toBe(false);
@@ -124,7 +124,7 @@ describe('a session whose opening waited for a leader', () => {
     },
   );
 
-  test('a slowly opened session becomes usable after a touch, and from then on expires by the clock as usual', () => {
+  test('a session that was slow to open becomes usable after an acknowledged heartbeat, and then times out as usual', () => {
     const tracker = createTrackerAttachedAfter(12_000);
     tracker.onTouchAcked(tracker.sendTouch(12_000), 12_100);
     expect(tracker).toMatchObject({ isUsable: true, state: 'CONNECTED' });
@@ -134,7 +134,7 @@ describe('a session whose opening waited for a leader', () => {
     expect(tracker.state).toBe('LOST');
   });
 
-  test('a late attach response does not rescue a session that was already usable and has timed out', () => {
+  test('a late response to a reconnect does not revive an established session that has timed out', () => {
     const tracker = createTrackerAttachedAfter(0);
     tracker.onAttached(1_000, 12_000);
     expect(tracker.tick(12_000)).toBe('LOST');
@@ -149,7 +149,7 @@ test('a session that owns no ephemeral nodes becomes LOST only when the cluster 
   expect(tracker.state).toBe('LOST');
 });
 
-test('a tick at nextDueMs always triggers the state change, despite floating-point rounding', () => {
+test('the session state always changes exactly at the due time that the tracker reports, despite floating-point rounding', () => {
   const fractionalMs = fc.double({ min: 1, max: 1e7, noNaN: true });
   const property = fc.property(
     fractionalMs,

@@ -134,7 +134,7 @@ test('a unary call fails with TIMEOUT at its deadline when all members hang', as
   expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 });
 
-test('a call whose last retry is cut short reports the earlier error, and the client stays with the member', async () => {
+test('when the deadline interrupts a retry, the call reports the earlier NO_QUORUM error and the client does not switch members', async () => {
   const { cluster, callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
   setHandler(A, () => {
     cluster.member(A).isHung = true;

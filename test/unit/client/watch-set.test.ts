@@ -39,7 +39,7 @@ function eventsAt(revision: number): wire.WatchResponse {
   return { events: { revision, events: [event] } } as unknown as wire.WatchResponse;
 }
 
-test('a bookmark sent before the member started a watch does not make that watch skip events', () => {
+test('a progress notification (bookmark) sent before the member started a watch does not make that watch skip events', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const events: WatchEvent[] = [];
@@ -54,7 +54,7 @@ test('a bookmark sent before the member started a watch does not make that watch
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('a watch without events becomes live only after the probe read sent after it is answered', () => {
+test('a resumed watch without events becomes live only after the member answers a read sent after it, which proves that the watch has started', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const messages = send();
@@ -68,7 +68,7 @@ test('a watch without events becomes live only after the probe read sent after i
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('the response to an unwatch does not prove that the member has started another watch', () => {
+test('the response to cancelling one watch is not taken as proof that the member has started another watch', () => {
   const { watches, send } = setUp();
   const otherWatch = new TreeWatch(watches, '/other', { from: 5 });
   send();
@@ -81,7 +81,7 @@ test('the response to an unwatch does not prove that the member has started anot
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
 
-test('a rejected probe read does not prove that the member has started a watch, so another probe is sent', () => {
+test('if the read that checks whether a watch has started is rejected, the watch stays not live and another read is sent', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const [, probe] = send();
@@ -95,7 +95,7 @@ test('a rejected probe read does not prove that the member has started a watch, 
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('the rejection of a call sent after a watch does not make that watch skip events', () => {
+test('the rejection of a request sent after a watch is not taken as proof that the watch has started', () => {
   const { watches } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   let lastId = 0;
@@ -109,7 +109,7 @@ test('the rejection of a call sent after a watch does not make that watch skip e
   expect(watches.withBarrier([], takeId)).toMatchObject([PROBE_REQUEST]);
 });
 
-test('no probe read is sent after a watch that starts with a snapshot', () => {
+test('a watch that starts with a snapshot needs no extra read to confirm that it has started', () => {
   const { watches, send } = setUp();
   new TreeWatch(watches, '/n', {});
   expect(send().map(({ get }) => get)).toEqual([undefined]);

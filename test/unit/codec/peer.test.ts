@@ -93,7 +93,7 @@ describe('peer messages', () => {
     expect(message?.type === 'forward' && message.batch.bytes.buffer === bytes.buffer).toBe(true);
   });
 
-  it('estimateBytes covers the encoded size of a forward message', () => {
+  it('the size estimate of a peer message that forwards writes is at most 8 bytes below its encoded size', () => {
     fc.assert(
       fc.property(anyForward(), (message) => {
         expect(estimateBytes(message)).toBeGreaterThanOrEqual(
@@ -134,7 +134,7 @@ describe('the peer hello message', () => {
     expect(decodeHello(extendedBytes)).toEqual(helloWithClusterName);
   });
 
-  it('is rejected when it is truncated', () => {
+  it('rejects a truncated peer hello message', () => {
     const bytes = encodeHello(hello);
     for (let length = 0; length < bytes.length; length++)
       expect(decodeHello(bytes.subarray(0, length))).toBeUndefined();

@@ -48,7 +48,7 @@ describe('partial decoding of a node row', () => {
     return { path, kind: stat.kind, owner: stat.owner, acl, dataLength: data.length };
   };
 
-  it('decoding only the link fields of a node row agrees with a full decode, also on corrupt input', () => {
+  it('decoding only the summary of a stored node (path, kind, owner, ACL, data length) agrees with a full decode, even on corrupt input', () => {
     const anyNode = anyPath.chain(anyNodeRow).map(encodeRow);
     fc.assert(
       fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, offset, byte) => {
@@ -70,7 +70,7 @@ describe('partial decoding of a node row', () => {
   });
 });
 
-describe('the order of keys', () => {
+describe('checkpoint key order', () => {
   const key = (row: StateRow) => Buffer.from(encodeRow(row).key);
 
   it('the checkpoint key of a node sorts before the keys of its descendants', () => {

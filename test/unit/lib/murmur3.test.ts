@@ -53,12 +53,12 @@ function measureWorstBias(hash: (a: number, b: number) => number, flipsFirst: bo
   return Math.max(...flips.flat().map((count) => Math.abs(count / trials - 0.5)));
 }
 
-test('the mixer meets the avalanche criterion for both of its inputs', () => {
+test('flipping one bit in either input of the hash-combining function flips each output bit about half of the time', () => {
   expect(measureWorstBias(mix, true)).toBeLessThan(0.05);
   expect(measureWorstBias(mix, false)).toBeLessThan(0.05);
 });
 
-test('the mixer spreads small inputs uniformly over the 32-bit range', () => {
+test('the hash-combining function spreads small inputs uniformly over the 32-bit range', () => {
   const buckets = new Array<number>(64).fill(0);
   for (let a = 0; a < 100; a++) {
     for (let b = 0; b < 100; b++) buckets[mix(a, b) >>> 26]!++;

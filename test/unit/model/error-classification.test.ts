@@ -112,7 +112,7 @@ test.each<[string, unknown, string]>([
   expect(classifyValue(value)).toBe(result);
 });
 
-test('gRPC error statuses are client errors unless they are failures or CANCELLED', () => {
+test('a non-OK gRPC status is classified as a client error unless it is a server failure or CANCELLED', () => {
   const codes = Array.from({ length: 17 }, (_, code) => code);
   const codesWithResult = (result: string) =>
     codes.filter((code) => classifyGrpcStatus(code) === result);
@@ -121,7 +121,7 @@ test('gRPC error statuses are client errors unless they are failures or CANCELLE
   expect(codesWithResult('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
 });
 
-test('a predicate decides what is a failure, and a 4xx that it accepts stays a client error', () => {
+test('a custom failure predicate overrides the default classification, and a 4xx that it does not flag remains a client error', () => {
   const classifiers = [classifyError, classifyValue<unknown>];
   for (const classify of classifiers) {
     expect(classify({ status: 404 }, () => true)).toBe('error');

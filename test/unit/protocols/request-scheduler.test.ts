@@ -16,7 +16,7 @@ function simulateWork(ms: number): void {
   vi.advanceTimersByTime(ms);
 }
 
-it('the request scheduler starts only a few milliseconds of calls per event-loop iteration, all in order', async () => {
+it('the request scheduler starts calls in order, and spends only a few milliseconds on them per event-loop iteration', async () => {
   const scheduler = new RequestScheduler(virtualTime);
   const started: number[] = [];
   const submit = (call: number) =>

@@ -142,7 +142,7 @@ describe('RaftLog', () => {
     );
   });
 
-  it('lastIndexWithin matches a linear backward search for the last entry at or below a term', () => {
+  it('the Raft log finds the last entry at or below a given term, as a linear backward search does', () => {
     fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, index, term) => {
         const { log, reference } = buildLogs(steps);
@@ -155,7 +155,7 @@ describe('RaftLog', () => {
     );
   });
 
-  it('firstDifference matches an entry-by-entry comparison of two logs', () => {
+  it('the first conflicting index between two Raft logs matches an entry-by-entry comparison', () => {
     fc.assert(
       fc.property(anySteps, anySteps, (localSteps, remoteSteps) => {
         const { log, reference } = buildLogs(localSteps);
@@ -206,7 +206,7 @@ describe('slicing a log batch', () => {
     }
   });
 
-  it('the head of a log batch is the longest prefix within the byte limit, but always includes the first entry', () => {
+  it('a size-limited prefix of a log batch takes as many entries as fit, and always at least one', () => {
     for (let max = 0; max < 12; max++) {
       const head = takeBatchPrefix(run, max);
       const bytes = texts.slice(0, head.count).join('').length;

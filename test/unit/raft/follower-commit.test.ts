@@ -52,14 +52,14 @@ function withEarlierTermOnTwoDisks(): Cluster {
 }
 
 describe('an entry of an earlier term on the disks of the leader and one follower', () => {
-  it('is committed by the follower only with an entry of the current term', () => {
+  it('a follower commits an entry from an earlier term only together with an entry from the current term', () => {
     const cluster = withEarlierTermOnTwoDisks();
     expect(cluster.get('b').raft.commitIndex).toBe(1);
     cluster.act('b', (b) => b.persist());
     expect(cluster.get('b').raft.commitIndex).toBe(3);
   });
 
-  it('has not been applied when the next leader replaces it', () => {
+  it('an earlier-term entry stored on two of three members is never applied if the next leader overwrites it', () => {
     const cluster = withEarlierTermOnTwoDisks();
     cluster.crash('a');
     cluster.crash('b');
@@ -74,7 +74,7 @@ describe('an entry of an earlier term on the disks of the leader and one followe
 });
 
 describe('a commit message for an entry that the follower is still writing', () => {
-  it('commits the durable entries of the same term', () => {
+  it('a commit message for an entry still being written lets the follower commit earlier durable entries of the same term', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=1 prev=0@0 commit=0 1@1:x');
     cluster.get('b').isSlow = true;
@@ -83,7 +83,7 @@ describe('a commit message for an entry that the follower is still writing', () 
     expect(cluster.get('b').raft.commitIndex).toBe(1);
   });
 
-  it('commits nothing once that entry is truncated', () => {
+  it('a follower commits nothing if the entry named in a commit message is truncated before it reaches disk', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.get('b').isSlow = true;
     send(cluster, 'a→b append term=3 prev=0@0 commit=0 1@1:x 2@3:y');
@@ -96,7 +96,7 @@ describe('a commit message for an entry that the follower is still writing', () 
 });
 
 describe('an entry that a learner commits before it receives its own promotion', () => {
-  it('survives when the leader crashes and loses the promotion', () => {
+  it("an entry committed by a learner survives when the leader crashes before persisting that learner's promotion", () => {
     const cluster = createClusterWithLeader(['a', 'b', '+c']);
     cluster.isolate('b');
     propose(cluster, 'a', 'x');

@@ -19,7 +19,7 @@ test('a member that learns from its peers that it voted in a term refuses to vot
   expect(requestVote(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
 });
 
-test('a remembered vote for a past, current or implausibly high term changes nothing', () => {
+test("a member ignores a peer's report that it already voted in a past, current or implausibly high term", () => {
   const cluster = new Cluster(['a', 'b', 'c']);
   expect(requestVote(cluster, 6)).toMatchObject([{ granted: true }]);
   for (const term of [5, 6, 2 ** 50])

@@ -58,7 +58,7 @@ describe('a configuration that only a newer build can read', () => {
 });
 
 describe('an installed snapshot', () => {
-  it('a snapshot that matches the log keeps the later entries and has them rewritten', () => {
+  it('installing a snapshot that matches the log keeps the later entries and writes them to disk again', () => {
     const { raft } = createClusterWithEntries().get('b');
     raft.snapshotInstalled(snapshotMetaAt(2, 1));
     expect(raft).toMatchObject({ lastIndex: 5, trimmedIndex: 2, durableIndex: 2, commitIndex: 2 });

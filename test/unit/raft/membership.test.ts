@@ -4,7 +4,7 @@ import { createConfigurationBatch } from '../../../src/raft/log.js';
 import { ConfigurationHistory, findChangedMember } from '../../../src/raft/membership.js';
 import { createConfiguration, toMemberId } from '../../support/raft/entries.js';
 
-describe('changedMember', () => {
+describe('finding the changed member between two Raft configurations', () => {
   it.each([
     ['one voter is added', 'a b c', 'a b c d', 'd'],
     ['one voter is removed', 'a b c', 'a b', 'c'],
@@ -20,7 +20,7 @@ describe('changedMember', () => {
     ['a duplicate member id', 'a b', 'a b b', undefined],
     ['a member is both voter and learner (invalid)', 'a b +c', 'a b c +c', undefined],
   ])(
-    'changedMember returns the changed member, or undefined for an invalid change, when %s',
+    'comparing two Raft configurations yields the changed member, or undefined for an invalid change, when %s',
     (_, before, after, changed) => {
       const result = findChangedMember(
         createConfiguration(before.split(' ')),
@@ -30,7 +30,7 @@ describe('changedMember', () => {
     },
   );
 
-  it('changedMember treats a new peer address as a change of that member', () => {
+  it('a new peer address counts as a membership change for that member', () => {
     const before = createConfiguration(['a', 'b']);
     const moved = { ...before.voters[1]!, peerAddress: 'elsewhere:1' };
     expect(findChangedMember(before, { ...before, voters: [before.voters[0]!, moved] })).toBe('b');
@@ -71,7 +71,7 @@ describe('ConfigurationHistory', () => {
     expect(records.latest).toMatchObject({ index: 9, voterIds: ['x'] });
   });
 
-  it('the configuration history reports a removed member as needed until its removal is committed', () => {
+  it('a removed member counts as a possible voter until its removal is committed', () => {
     const records = createHistory();
     const isNeededPerCommit = [0, 3, 6, 7].map((commit) =>
       records.mayBeVoter(toMemberId('a'), asIndex(commit)),

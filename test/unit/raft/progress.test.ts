@@ -49,7 +49,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
     expect(progress).toMatchObject({ matchIndex: 8, nextIndex: 9 });
   });
 
-  it("follower progress leaves snapshot mode once the follower reaches the leader's trim point", () => {
+  it("the leader switches a follower from snapshot mode to replication once the follower reaches the log's compaction index", () => {
     const progress = new Progress(asIndex(2), LIMITS);
     progress.becomeSnapshot();
     progress.accepted(asIndex(4), asIndex(10));

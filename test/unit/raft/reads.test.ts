@@ -57,7 +57,7 @@ describe('ForwardedReads (reads that a follower forwards to the leader)', () => 
     expect(Math.abs(restarted.nextRequestId()! - first)).toBeGreaterThan(1_000_000);
   });
 
-  it('forwarded reads retry with backoff, and complete even if the response to the first attempt arrives after the retries', () => {
+  it('a read forwarded to the leader is retried with backoff, and completes even on a late response to its first attempt', () => {
     const reads = createForwardedReads(0);
     reads.add(1);
     const attemptIds = [reads.nextRequestId()!];

@@ -39,7 +39,7 @@ describe('thesis 3.10: leadership transfer', () => {
 });
 
 describe('thesis 3.5: entries that a follower acknowledges', () => {
-  it('a follower acknowledges only entries it persists, even if a new leader overwrites them before the next Ready', () => {
+  it('a follower does not acknowledge entries that a new leader overwrites before they are written to disk', () => {
     const { raft } = new Cluster(['a', 'b', 'c']).get('b');
     raft.step(forge('a→b append term=1 prev=0@0 commit=0 1@1:x,y,z'.split(' ')));
     raft.step(forge('c→b append term=2 prev=0@0 commit=0 1@2:w'.split(' ')));
@@ -50,7 +50,7 @@ describe('thesis 3.5: entries that a follower acknowledges', () => {
 });
 
 describe('thesis 10.2.1: a new leader that received a commit notice as a follower, before its own write was durable', () => {
-  it('a new leader does not count entries committed by its election write against the uncommitted-bytes limit', () => {
+  it('a new leader does not count entries from the previous term against its uncommitted-bytes limit when they commit after the election', () => {
     const limits = { uncommittedBytesMax: 8 };
     const { raft } = new Cluster(['a', 'b', 'c'], { limits }).get('b');
     const receive = (text: string): void => raft.step(forge(text.split(' ')));
@@ -260,7 +260,7 @@ describe('thesis 10.2: performance', () => {
     expect(cluster.get('a').applied.at(-1)?.text).toBe('x');
   });
 
-  it('10.2.2: proposals made before the same Ready are batched into one append, and appends are pipelined', () => {
+  it('10.2.2: proposals made before the next flush are batched into one append, and appends are pipelined', () => {
     const cluster = createClusterWithLeader(['a', 'b']);
     cluster.act('a', ({ raft }) => {
       raft.propose(toEntryBatch(['x']), 0);

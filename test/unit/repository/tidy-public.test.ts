@@ -34,7 +34,7 @@ test.each(CASES)('every export of %s is documented', (entry, minExports) => {
   expect(undocumented.map(({ name, path }) => `${path}: ${name}`)).toEqual([]);
 });
 
-test('publicNames follows re-exports, and does not count a file header as the doc comment of the first export', () => {
+test('the export scanner follows re-exports, and does not count a file header as the doc comment of the first export', () => {
   const files: Readonly<Record<string, string>> = {
     'a/index.ts':
       "/** Entry. */\nexport { b, type C } from './b.js';\nexport type * from './d.js';\n",

@@ -137,14 +137,14 @@ describe('the repository', () => {
     expect(runCheck(tests, checkFocusedTests)).toEqual([]);
   });
 
-  test('every test belongs to a tier, and the tiers in npm test use no real time', () => {
+  test('every test file is in a test tier directory, and the tiers that npm test runs use no real clocks or timers', () => {
     const checked = new Map(
       [...readSources('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
     );
     expect(runCheck(checked, checkTierRules)).toEqual([]);
   });
 
-  test('does not spread array or object literals', () => {
+  test('no source file applies spread syntax directly to an array or object literal', () => {
     expect(runCheck(allSources, literalSpreadProblems)).toEqual([]);
   });
 
@@ -164,7 +164,7 @@ describe('the repository', () => {
     expect(fakes.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
   });
 
-  test('scripts started through import.meta.url are siblings of the caller, as they are in the bundle', () => {
+  test('every script started through import.meta.url is in the same directory as its caller, so that the path also works in the bundle', () => {
     const references = [...src].flatMap(([path, text]) =>
       [...text.matchAll(/new URL\('([^']+\.js)', import\.meta\.url\)/g)].map(
         ([, name]) => `${path} starts ${name}`,
@@ -196,7 +196,7 @@ test('every file named in ARCHITECTURE.md or in a comment exists', () => {
 });
 
 describe('the convention checks', () => {
-  test('codeOnly blanks out comments, strings, templates and regular expressions', () => {
+  test('the source scanner blanks out comments, strings, templates and regular expressions', () => {
     const source = `a('Date'); // Date\n/* Date\n */ b(/[/]'Date/.test(\`\${\`Date\`} Date\`)); c`;
     const code = stripCommentsAndStrings(source);
     expect(code).not.toContain('Date');
@@ -207,7 +207,7 @@ describe('the convention checks', () => {
     );
   });
 
-  test('codeOnly treats JSX elements, and the text after them, as code', () => {
+  test('the source scanner treats JSX elements, and the text after them, as code', () => {
     const source = `<A b={c} /> ; <b>{Date}</b> ; d('Date') ; <A b={c} />`;
     const code = stripCommentsAndStrings(source);
     expect(code).toContain('<b>{Date}</b> ; d(      ) ; <A');
@@ -251,7 +251,7 @@ describe('the convention checks', () => {
     ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
     ['loose.ts', "import { z } from './model/ids.js';"],
-  ])('the layer check rejects, in %s: %s', (path, source) => {
+  ])('the import layering check rejects this import in %s: %s', (path, source) => {
     expect(checkImports(path, source)).not.toEqual([]);
   });
 
@@ -261,7 +261,7 @@ describe('the convention checks', () => {
     ['raft/node.ts', "import { z } from '../lib/collections/queue.js';"],
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
-  ])('the layer check allows, in %s: %s', (path, source) => {
+  ])('the import layering check allows this import in %s: %s', (path, source) => {
     expect(checkImports(path, source)).toEqual([]);
   });
 
@@ -289,7 +289,7 @@ describe('the convention checks', () => {
     'Date.now()',
     'Math.random()',
     'process.exit()',
-  ])('the purity check rejects %s in a pure layer', (source) => {
+  ])('the purity check rejects %s in a source directory that must be free of I/O, clocks and randomness', (source) => {
     expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
     expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
     expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
@@ -359,7 +359,7 @@ describe('the convention checks', () => {
     'const seed = Math.random();',
     '}, 5_000);',
     "import { connect } from '../../../src/client/index.js';",
-  ])('%s is rejected in test/protocol and allowed in test/integration', (source) => {
+  ])('the test tier check rejects %s in test/protocol and allows it in test/integration', (source) => {
     expect(checkTierRules('test/protocol/a.test.ts', source)).toHaveLength(1);
     expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
   });

@@ -121,7 +121,7 @@ describe('conversion to and from protobuf messages', () => {
     });
   });
 
-  it('an absent stat is read as all zeros', () => {
+  it('a missing node stat in a protobuf message is read as all zeros', () => {
     expect(fromStatMessage(undefined)).toEqual(
       fromStatMessage(codec('Stat').decode(new Uint8Array())),
     );

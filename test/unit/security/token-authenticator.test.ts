@@ -56,7 +56,7 @@ test('invalid tokens are rejected after a delay and counted in the login failure
   expect(failures()).toBe(100);
 });
 
-test('the owner token of a data directory authenticates as that member, only from its own machine', async () => {
+test("the owner token stored in a member's data directory authenticates as that member, and only from the member's own machine", async () => {
   const { authenticator } = setUpAuthenticator();
   expect(authenticator.identify(ownerHeader, { ...CLIENT_SOURCE, isLocal: true })).toEqual({
     identity: 'member:r1',
@@ -71,7 +71,7 @@ test('the delay for an invalid token stays below the time after which a client c
   expect(Math.max(...delaysMs)).toBeLessThan(SILENCE_MS_MAX);
 });
 
-test('a valid token is accepted immediately while others fail with its name from the same address', async () => {
+test('a valid token is accepted immediately, even after many failed logins with the same token name and address', async () => {
   const { authenticator } = setUpAuthenticator();
   for (let i = 0; i < 100; i++) await authenticator.identify(invalidHeader, CLIENT_SOURCE);
   expect(authenticator.identify(validHeader, CLIENT_SOURCE)).toEqual({

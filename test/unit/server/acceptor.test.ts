@@ -63,7 +63,7 @@ describe('forwarded requests of one member', () => {
     expect(fixture.acceptedNumbers).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('the leader asks for a resend once, not for every batch that follows a rejected one', () => {
+  it('after rejecting a forwarded batch, the leader asks for a resend once, not again for each later batch', () => {
     const fixture = AcceptorFixture.open();
     fixture.isFull = true;
     const reply = fixture.accept(makeForward(1, 2));
@@ -76,7 +76,7 @@ describe('forwarded requests of one member', () => {
     expect(fixture.accept(makeForward(6, 1))).toMatchObject({ next: 5, accepting: true });
   });
 
-  it('requests after a gap are not accepted, and the sender is notified which number is next', () => {
+  it('the leader rejects forwarded requests that skip a sequence number, and replies with the number it expects', () => {
     const fixture = AcceptorFixture.open();
     fixture.accept(makeForward(1, 2));
     const reply = fixture.accept(makeForward(4, 2));
@@ -95,14 +95,14 @@ describe('forwarded requests of one member', () => {
     expect(fixture.acceptedNumbers).toEqual([1, 2]);
   });
 
-  it('the leader continues after the last request number that the state has applied', () => {
+  it('the leader skips forwarded requests that the state machine has already applied', () => {
     const fixture = AcceptorFixture.open();
     fixture.applied = { boot: 1, number: 7 };
     expect(fixture.accept(makeForward(6, 4))).toBeUndefined();
     expect(fixture.acceptedNumbers).toEqual([8, 9]);
   });
 
-  it('request numbers restart at 1 with a newer boot, and requests of an older boot are then ignored', () => {
+  it('after a member restarts, its request numbers start again at 1, and the leader ignores requests from before the restart', () => {
     const fixture = AcceptorFixture.open();
     fixture.accept(makeForward(1, 2, 1));
     fixture.accept(makeForward(1, 1, 2));
@@ -142,7 +142,7 @@ describe('before the leader is ready', () => {
     expect(fixture.acceptedNumbers).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('early requests beyond the buffer limit are requested again, and those of an older boot are dropped', () => {
+  it('a leader that is not ready yet asks for a resend of requests that overflow its buffer, and drops those from before the sender restarted', () => {
     const fixture = new AcceptorFixture();
     const makeLargeForward = (first: number): Forward => {
       const bytes = new Uint8Array(EARLY_FORWARDS_BYTES_MAX / 2);
@@ -156,7 +156,7 @@ describe('before the leader is ready', () => {
     expect(fixture.accept(makeForward(4, 1, 2))).toMatchObject({ next: 3, accepting: true });
   });
 
-  it('a gap in the buffered requests is reported when the leader becomes ready', () => {
+  it('a new leader reports a gap in the sequence numbers of its buffered requests as soon as it is ready', () => {
     const fixture = new AcceptorFixture();
     fixture.accept(makeForward(5, 2));
     const reply = { type: 'forwardReply', boot: 1, next: 1, accepting: true };
@@ -171,7 +171,7 @@ describe('before the leader is ready', () => {
     expect(fixture.acceptedNumbers).toEqual([]);
   });
 
-  it('each new leadership resumes counting from the applied state', () => {
+  it('a re-elected leader takes the next expected request number from the applied state, not from its previous term', () => {
     const fixture = AcceptorFixture.open();
     fixture.accept(makeForward(1, 5));
     fixture.acceptor.close();

@@ -63,7 +63,7 @@ describe('a watch', () => {
     },
   );
 
-  it('a names watch needs only permission to list, and reports creates and deletes without data', () => {
+  it('a watch on child names needs only permission to list, and reports creates and deletes without node data', () => {
     const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     const liveWatcher = connectAs(solo, []);
@@ -215,7 +215,7 @@ describe('a watch', () => {
     }
   });
 
-  it('a resumed watch reports the deletion of a node it saw, but not a restricted node later created at that path', () => {
+  it('a resumed watch reports the deletion of a node the client could read, but not a restricted node later created at that path', () => {
     const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     admin.write(remove('/a/open'));
@@ -230,7 +230,7 @@ describe('a watch', () => {
     ]);
   });
 
-  it('a watch reports the deletion of nodes it saw when the same transaction recreates them as restricted', () => {
+  it('a watch reports the deletion of readable nodes even when the same transaction recreates them with a restrictive ACL', () => {
     const { solo, admin } = setUpAclFixture();
     admin.write(create('/a/open/below'));
     solo.turn();
@@ -254,7 +254,7 @@ describe('a watch', () => {
     }
   });
 
-  it('a resumed watch omits data written before a node was restricted, since the node may still hold it', () => {
+  it('a resumed watch does not replay data written to a node before the client lost read access to that node', () => {
     const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     admin.write(set('/a/open', 'not for all'));
@@ -266,7 +266,7 @@ describe('a watch', () => {
     expect(serializeDeliveries(anonymous)).not.toContain('not for all');
   });
 
-  it('a resumed watch does not get a batch that another watch received before the ACL was restricted', () => {
+  it('a resumed watch does not replay events for a now restricted node, even if another watch received them earlier', () => {
     const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     const operations = [set('/a/open', 'not for all'), set('/a/closed', 'x')];

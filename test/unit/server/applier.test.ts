@@ -4,7 +4,7 @@ import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { Applier, type ApplierDeps } from '../../../src/server/replica/applier.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
-test('the applied time does not go backwards when the first batch after a fetched snapshot has no timestamp', () => {
+test('the timestamp of the applied state does not go backwards when the first entry after an installed snapshot has no timestamp', () => {
   const tree = new Tree();
   const deps = { state: { tree } } as ApplierDeps;
   const configuration = { voters: [], learners: [] };

@@ -37,7 +37,7 @@ test('the call counts of another member are added only while it is reachable', (
   });
 });
 
-test('with too many services, a member still shares its own counts of one that fails elsewhere', () => {
+test('a member over the limit of services whose call counts it shares still shares them for a service that is failing on another member', () => {
   const otherServices = Array.from({ length: CALL_COUNTS_SHARED_MAX }, (_, i) => `s${i}`);
   const counts = createCounts([...otherServices, 'web'], FAILING);
   counts.refresh();

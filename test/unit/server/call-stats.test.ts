@@ -191,7 +191,7 @@ test.each<[string, readonly ServiceReport[]]>([
   expect(fixture.calls.reportCounts).toEqual({ received: 1, refused: 1 });
 });
 
-test('an identity without grants for a service can neither report on it nor read its calls', () => {
+test("a client without permission for a service can neither report nor read that service's call stats", () => {
   const fixture = new Fixture('web/a', 'pay/a');
   fixture.deniedPaths.add('ip:2 /services/pay');
   fixture.caller('ip:2')(report('web/a', 1), report('pay/a', 1));
@@ -214,7 +214,7 @@ test('a caller that reports call stats continuously is rate-limited to one repor
   expect(fixture.calls.totals.get('web')?.count).toBeGreaterThanOrEqual(14);
 });
 
-test('early reports of a failing new version get an extra burst of eight, then a 50 % higher rate limit', () => {
+test('call stats reports about a failing canary version get an extra burst of eight reports and a 50 % higher rate limit', () => {
   const fixture = new Fixture('web/a');
   const ann = fixture.caller();
   const failureReport = {

@@ -126,7 +126,7 @@ describe('scheduling of reads', () => {
 });
 
 describe('a connection with a full send buffer', () => {
-  it('a connection with a full send buffer sends only touch responses until it drains', () => {
+  it('a connection with a full send buffer sends only session heartbeat responses until it drains', () => {
     const { connection, client } = createStandaloneConnection();
     client.bufferedBytes = FULL;
     const first = connection.open(1, 0);
@@ -143,7 +143,7 @@ describe('a connection with a full send buffer', () => {
     expect(client.takeDeliveries()).toEqual(['sessionEnded moved', '1 done']);
   });
 
-  it('bookmarks and LIVE notices queued while the send buffer is full are dropped, not delivered late', () => {
+  it('watch progress notifications (bookmark and LIVE) queued while the send buffer is full are dropped, not delivered late', () => {
     const { connection, client } = createStandaloneConnection();
     client.bufferedBytes = FULL;
     connection.push(bookmark);
@@ -164,7 +164,7 @@ describe('a connection with a full send buffer', () => {
     expect(client.takeDeliveries()).toEqual(['bookmark']);
   });
 
-  it('a full connection is marked dirty again when its send buffer drains', () => {
+  it('a connection is scheduled for another flush when its full send buffer drains', () => {
     const { connection, client, dirtyCount } = createStandaloneConnection();
     connection.drained();
     expect(dirtyCount()).toBe(0);
@@ -178,7 +178,7 @@ describe('a connection with a full send buffer', () => {
 });
 
 describe('a lagging watch', () => {
-  it('a lagging watch holds back responses, because they may be newer than its undelivered events', () => {
+  it('a connection holds back responses while one of its watches lags, so that they do not overtake older watch events', () => {
     const { connection, client } = createStandaloneConnection();
     connection.onWatchLagging();
     const first = connection.open(1, 0);

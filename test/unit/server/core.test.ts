@@ -179,7 +179,7 @@ describe('limits', () => {
     expect(client.takeDeliveries()).toContain(`${write} TIMEOUT`);
   });
 
-  it('a revision beyond the commit index counts as another cluster epoch only if a leader confirms it; otherwise NO_QUORUM', () => {
+  it('a watch from a revision beyond the commit index is resynced if a leader confirms that index, and fails with NO_QUORUM otherwise', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connect();
     const read = client.read('/', { floor: 1_000 });
@@ -217,8 +217,8 @@ describe('limits', () => {
   });
 });
 
-describe('session touches', () => {
-  it('a touch is acknowledged only after a quorum has confirmed it', () => {
+describe('session heartbeats', () => {
+  it('a session heartbeat is acknowledged only after a quorum has confirmed it', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connectSession(1);
     client.submit({ type: 'touch', number: 7 });
@@ -228,7 +228,7 @@ describe('session touches', () => {
     expect(client.takeDeliveries()).toEqual(['touched 7']);
   });
 
-  it('a touch response bypasses queued responses on a connection with a full send buffer', () => {
+  it('a session heartbeat response bypasses queued responses on a connection with a full send buffer', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connectSession(1);
     client.bufferedBytes = ATTACHMENT_UNSENT_BYTES_MAX + 1;
@@ -238,7 +238,7 @@ describe('session touches', () => {
     expect(client.takeDeliveries()).toEqual(['touched 7']);
   });
 
-  it('a touch on a connection without a session is ignored', () => {
+  it('a session heartbeat on a connection without a session is ignored', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connect();
     client.submit({ type: 'touch', number: 7 });
@@ -246,7 +246,7 @@ describe('session touches', () => {
     expect(client.takeDeliveries()).toEqual([]);
   });
 
-  it('regular touches keep a session alive indefinitely, and it expires when they stop', () => {
+  it('regular heartbeats keep a session alive indefinitely, and it expires when they stop', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connectSession(1);
     for (let i = 0; i < 10; i++) {
@@ -259,7 +259,7 @@ describe('session touches', () => {
     expect(solo.sessionEndCauses).toEqual(['expiry']);
   });
 
-  it('a session touched between two ticks still gets its full timeout', () => {
+  it('a session whose heartbeat arrives between two timer ticks still gets its full timeout', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connectSession(1);
     solo.advance(1_000, 100);

@@ -44,7 +44,7 @@ function countLogBytes(solo: SingleMemberCluster): () => number {
   return () => bytes;
 }
 
-it('a large denied write is logged without its body and keeps its order among other requests', () => {
+it('a large denied write is stored in the Raft log without its payload, and its response stays in request order', () => {
   const { solo, ann } = setUp();
   const bytes = countLogBytes(solo);
   const requestIds = [ann.write(set('/b', LARGE), 1), ann.write(set('/a', 'y'), 2), ann.read('/a')];

@@ -61,14 +61,14 @@ describe('digest comparison with three voters', () => {
     expect(new Fixture().at(5, 'a=x b=x').at(4, 'b=y c=y').mismatch).toBe(undefined);
   });
 
-  it('digests reported for an earlier marker are compared as long as that marker is retained', () => {
+  it('a late state digest for an earlier revision is still compared, as long as that revision is retained', () => {
     const fixture = new Fixture();
     for (let i = 1; i <= DIGESTS_RETAINED + 1; i++) fixture.at(i, `a=${i}`);
     expect(fixture.at(1, 'b=y c=y').mismatch).toBe(undefined);
     expect(fixture.at(2, 'b=y c=y').mismatch).toMatchObject({ revision: 2 });
   });
 
-  it('two voters with different digests wait DIGEST_SPLIT_MS for a live third voter before reporting divergence', () => {
+  it('two voters with different state digests wait a fixed time for a live third voter before reporting divergence', () => {
     const fixture = new Fixture().at(5, 'a=x b=y');
     expect(fixture.isSplit).toBe(false);
     fixture.nowMs = DIGEST_MISMATCH_WAIT_MS - 1;
@@ -84,7 +84,7 @@ describe('digest comparison with three voters', () => {
     expect([...fixture.comparison.findDivergence(0)!.digests.values()]).toEqual(['x', 'y']);
   });
 
-  it('divergence persists across inconclusive digest markers and clears when a majority agrees', () => {
+  it('a reported state divergence persists through inconclusive digest comparisons and clears when a majority agrees', () => {
     const fixture = new Fixture().at(5, 'a=x b=y');
     fixture.awaited.delete(C!);
     expect(fixture.isSplit).toBe(true);
@@ -112,7 +112,7 @@ describe('digest comparison with three voters', () => {
     expect(new Fixture().at(5, 'a=x b=y d=y e=y').mismatch).toBe(undefined);
   });
 
-  it("latest returns the member's own digest at the newest marker", () => {
+  it('a member reports its own state digest from the most recently compared revision', () => {
     const fixture = new Fixture().at(5, 'a=x').at(6, 'a=y b=y');
     expect(fixture.comparison.latest).toEqual({ revision: 6, digest: 'y' });
   });

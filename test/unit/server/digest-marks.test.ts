@@ -37,14 +37,14 @@ function tickAndCount(nowMs: number, revision: number, isDiverged = false): numb
   return proposed.length;
 }
 
-it('a digest marker is proposed as a decodable markDigest command that originates from the leader', () => {
+it('the leader starts a state digest check by proposing a markDigest command with itself as the origin', () => {
   expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   const { envelope, body } = decodeCommand(proposed[0]!.bytes)!;
   expect(body).toEqual({ kind: 'markDigest' });
   expect(envelope.origin).toEqual({ member: SELF, boot: 3, number: 0 });
 });
 
-it('a digest marker is proposed every DIGEST_MARK_REVISIONS revisions, with at most one in flight', () => {
+it('the leader proposes a state digest check after a fixed number of revisions, with at most one in flight', () => {
   expect(tickAndCount(1, 99 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
   expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   expect(tickAndCount(2, 100 + 3 * DIGEST_INTERVAL_REVISIONS)).toBe(1);
@@ -53,19 +53,19 @@ it('a digest marker is proposed every DIGEST_MARK_REVISIONS revisions, with at m
   expect(tickAndCount(4, 101 + 2 * DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });
 
-it('a digest marker is proposed after DIGEST_MARK_MS if anything changed, and never if nothing changed', () => {
+it('the leader proposes a state digest check after a fixed interval, but only if the state has changed', () => {
   expect(tickAndCount(DIGEST_INTERVAL_MS * 10, 100)).toBe(0);
   expect(tickAndCount(DIGEST_INTERVAL_MS - 1, 101)).toBe(0);
   expect(tickAndCount(DIGEST_INTERVAL_MS, 101)).toBe(1);
 });
 
-it('digest markers are proposed periodically while a comparison is undecided', () => {
+it("the leader repeats the state digest check periodically while the members' states diverge", () => {
   expect(tickAndCount(DIGEST_INTERVAL_MS, 100, true)).toBe(1);
   marks.applied(101, DIGEST_INTERVAL_MS);
   expect(tickAndCount(2 * DIGEST_INTERVAL_MS, 101, true)).toBe(2);
 });
 
-it('a digest marker is proposed soon after a peer connects, rate-limited however often peers reconnect', () => {
+it('the leader proposes a state digest check soon after a peer connects, rate-limited however often peers reconnect', () => {
   marks.requestSoon();
   expect(tickAndCount(DIGEST_MIN_INTERVAL_MS - 1, 100)).toBe(0);
   expect(tickAndCount(DIGEST_MIN_INTERVAL_MS, 100)).toBe(1);
@@ -77,7 +77,7 @@ it('a digest marker is proposed soon after a peer connects, rate-limited however
   expect(tickAndCount(100 * DIGEST_MIN_INTERVAL_MS, 102)).toBe(2);
 });
 
-it('a digest marker is proposed again after the log rejected it or leadership was lost', () => {
+it('the leader proposes a state digest check again if the log rejected it or leadership was lost', () => {
   acceptsProposals = false;
   expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
   acceptsProposals = true;

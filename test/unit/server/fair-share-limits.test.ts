@@ -42,7 +42,7 @@ describe.each(['open', 'watch'] as const)('fair share of a member-wide limit (%s
   });
 });
 
-it('a client at its session share can still retry opening a session that already exists', () => {
+it('a client that has used up its session quota can still retry opening a session that already exists', () => {
   const { solo } = exhaustShare('open', ['token:greedy']);
   const retryingClient = solo.connect({ identities: ['token:greedy'] });
   const id = retryingClient.open(7);

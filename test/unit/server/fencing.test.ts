@@ -9,7 +9,7 @@ import { FencingLimit } from '../../../src/server/integrity/integrity.js';
 import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/server/limits.js';
 import { Peers } from '../../../src/server/peers.js';
 
-it('the fencing limit allows a fixed number of fencings per time window', () => {
+it('a member may restart after detecting corrupt data only a fixed number of times per time window', () => {
   const limit = new FencingLimit();
   for (let i = 0; i < FENCINGS_MAX; i++) expect(limit.allows(i)).toBe(true);
   expect(limit.allows(FENCINGS_MAX)).toBe(false);

@@ -88,7 +88,7 @@ test('the rollout guide has a row for forged failures and successes, with and wi
 });
 
 test.each(ROWS)(
-  'a forged %s (`report` permission: %s) alongside 0, 1 and 3 honest identities gives: %s, %s, %s',
+  'with a forged %s report (`report` permission: %s) and 0, 1 or 3 honest clients, the rollout outcomes are %s, %s and %s',
   (forgedResult, mayReport, ...expected) => {
     const outcomes = HONEST_COUNTS.map((honestCount) =>
       simulateRollout(forgedResult === 'failure', mayReport === 'yes', honestCount),

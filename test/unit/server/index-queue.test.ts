@@ -9,7 +9,7 @@ import { ReadIndexHeap } from '../../../src/server/clients/reads.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 
-test('the index queue matches a sorted-list model under random operations', () => {
+test('the heap of pending reads, ordered by log index, matches a sorted list under random operations', () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('push' as const), index: fc.nat(50) }),
     fc.record({ type: fc.constant('take' as const), index: fc.nat(50) }),

@@ -37,7 +37,7 @@ test.each([
   expect(lossesAfter(history).at(0).lost).toBe(lost);
 });
 
-test('a loss stops counting after the departure window, and remains the last departure', () => {
+test('a crashed instance stops counting as lost after a time window, but is still reported as the most recent deregistration', () => {
   const losses = lossesAfter('+a !a');
   expect(losses.at(DEPARTURE_WINDOW_MS - 1).lost).toBe(1);
   expect(losses.at(DEPARTURE_WINDOW_MS)).toEqual({

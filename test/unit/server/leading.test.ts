@@ -134,7 +134,7 @@ describe('session expiry', () => {
     expect(fixture.proposed).toEqual([]);
   });
 
-  it('a session whose expiry had no effect gets a full timeout again', () => {
+  it('a session whose proposed expiry was applied without effect gets a full timeout again', () => {
     const fixture = new LeaderFixture();
     const session = openSession(fixture);
     fixture.leading.open();
@@ -166,7 +166,7 @@ describe('reaping a TTL node', () => {
 });
 
 describe('session reports', () => {
-  it('the leader answers a session report after a quorum round, and lists the touches that came too late', () => {
+  it("the leader responds to a follower's batch of session heartbeats after confirming quorum, and lists the sessions that already expired", () => {
     const fixture = new LeaderFixture();
     const [expiredSession, liveSession] = [openSession(fixture), openSession(fixture)];
     fixture.leading.open();
@@ -187,7 +187,7 @@ describe('session reports', () => {
     ]);
   });
 
-  it('a session report is not answered if the leadership ends during the quorum round', () => {
+  it('the leader does not respond to a batch of session heartbeats if it loses leadership while confirming quorum', () => {
     const fixture = new LeaderFixture();
     openSession(fixture);
     fixture.leading.open();
@@ -200,7 +200,7 @@ describe('session reports', () => {
     expect(fixture.sent).toEqual([]);
   });
 
-  it('all session reports of one tick share one quorum round', () => {
+  it('all session heartbeat batches that the leader receives in one tick share one quorum confirmation', () => {
     const fixture = new LeaderFixture();
     fixture.leading.open();
     const roundsBefore = fixture.rounds.startedCount;
@@ -213,7 +213,7 @@ describe('session reports', () => {
     expect(fixture.rounds.startedCount).toBe(roundsBefore + 1);
   });
 
-  it('a closed connection that is reported repeatedly causes only one detach proposal', () => {
+  it('the leader proposes detaching a session only once, however often its closed connection is reported', () => {
     const fixture = new LeaderFixture();
     const session = openSession(fixture, 500);
     fixture.leading.open();
@@ -222,7 +222,7 @@ describe('session reports', () => {
     expect(fixture.proposed).toEqual([{ kind: 'detachSession', session, epoch: 1, term: 1 }]);
   });
 
-  it('a member that is not the leader ignores session reports', () => {
+  it('a member that is not the leader ignores session heartbeats reported by other members', () => {
     const fixture = new LeaderFixture();
     fixture.report(1, []);
     fixture.runIteration();

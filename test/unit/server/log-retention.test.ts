@@ -29,7 +29,7 @@ test('the log retains the configured number of bytes, however often checkpoints 
   expect(takeTrimIndex()).toBe(10);
 });
 
-test('a mostly idle member with frequent checkpoints tracks only a few of them as trim points', () => {
+test('a mostly idle member with frequent checkpoints tracks only a few of them as candidates for log compaction', () => {
   const { takeCheckpoint, takeTrimIndex } = setUp();
   for (let i = 1; i <= 1_000; i++) takeCheckpoint(i, 1);
   expect(takeTrimIndex()).toBe(0);

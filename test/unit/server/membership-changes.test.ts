@@ -97,7 +97,7 @@ test('a voter is not removed for being unreachable before this member became lea
   expect(proposed).toEqual([]);
 });
 
-test('a removed name can be readmitted for as long as its joining member may be retrying through dead members', () => {
+test('an operator can re-add a removed member for a limited time after its rejected join, long enough to cover join retries', () => {
   const { advance, sendRequest } = setUp();
   const actor = { actor: 'ada', reason: '' };
   const add = { action: 'add', name: 'r4', isDryRun: true, by: actor } as const;

@@ -78,7 +78,7 @@ test('a dead voter is removed only after its replacement has caught up', () => {
   expect(getNextVoters(removed)).toEqual(['r1-1', 'r3-1', 'r2-2']);
 });
 
-test('a join is rejected for a name or address in use, a removed ID or a barred name', () => {
+test('a join is rejected if its name or address is in use, or its ID or name belongs to a removed member', () => {
   const setup = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id], barred: ['r8'] };
   const join = (joiningMember: ConfiguredMember) => planJoin(makeCluster(setup), joiningMember);
   expect(join(member('r2', 2))).toMatchObject({ type: 'refused', code: 'ID_IN_USE' });
@@ -157,7 +157,7 @@ test('rejects promoting a lagging learner, making it leader, removing an unknown
   });
 });
 
-test('a dead replacement is removed first, so that it does not block the removal of the voter', () => {
+test('removing a member whose replacement is dead removes the replacement first, so that it cannot block removing the voter', () => {
   const setup = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
   const remove = (dead: string[]) =>
     planMemberAction(makeCluster({ ...setup, dead }), 'remove', 'r2');

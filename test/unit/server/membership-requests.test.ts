@@ -51,7 +51,7 @@ test.each<[string, MembershipRequest, boolean]>([
   },
 );
 
-test('a request to a leader whose status is not yet known fails with BEHIND, not as if it ran an older build', () => {
+test("a membership request fails with BEHIND, not with a version error, while the leader's status is still unknown", () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
   const deps = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
@@ -66,7 +66,7 @@ test('a request to a leader whose status is not yet known fails with BEHIND, not
  * Regression test: a joining member asked a member that had just restarted, received the stale
  * response "r3 leads", and assumed that it was a voter.
  */
-test('a response to a request from an earlier boot is not matched to a request of the current boot', () => {
+test('a response to a membership request sent before a restart is not matched to a request sent after it', () => {
   const numbers: number[] = [];
   const deps = {
     raft: { leader: asMemberId('r1') },

@@ -23,7 +23,7 @@ it('leader timestamps follow the wall clock', () => {
   expect([advance(0), advance(10), advance(5_000)]).toEqual([1_000_000, 1_000_010, 1_005_010]);
 });
 
-it('after the wall clock is set back, timestamps advance at half speed until it catches up', () => {
+it('after the wall clock is set back, leader timestamps advance at half speed until the clock catches up', () => {
   const { clock, advance } = createFixture();
   advance(0);
   clock.wall -= 60_000;

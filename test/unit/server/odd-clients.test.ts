@@ -45,7 +45,7 @@ test('a watch that is cancelled before it starts is aborted and never delivers e
   expect(solo.core.parts.clients.watches.count).toBe(0);
 });
 
-test('only the last of many touches between two reports to the leader is acknowledged', () => {
+test('a member acknowledges only the last of many session heartbeats that arrive between two of its reports to the leader', () => {
   const solo = SingleMemberCluster.elected();
   const client = solo.connectSession(1);
   for (let number = 1; number <= 1000; number++) client.submit({ type: 'touch', number });

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { PendingSlotList } from '../../../src/server/clients/reads.js';
 import { createStandaloneConnection } from './support.js';
 
-it('the open request list keeps added slots in order, even when slots are deleted during iteration', () => {
+it('the list of pending requests keeps insertion order, even when requests are deleted during iteration', () => {
   const stepsArbitrary = fc.array(
     fc.record({ act: fc.constantFrom('add', 'add', 'delete', 'sweep'), at: fc.nat() }),
   );

@@ -51,7 +51,7 @@ function requestNumbers({ first, batch }: NumberedBatch): number[] {
 }
 
 describe('OriginQueue', () => {
-  it('the origin queue hands out each queued write once, in order', () => {
+  it('the queue of writes to forward to the leader yields each write once, in order', () => {
     const fixture = new Fixture();
     fixture.add(2);
     expect(fixture.take()).toEqual([1, 2]);
@@ -62,7 +62,7 @@ describe('OriginQueue', () => {
     expect(fixture.queue.hasUnsent).toBe(false);
   });
 
-  it('the origin queue resends writes from the number that the leader requests', () => {
+  it('a member resends its forwarded writes starting from the sequence number that the leader requests', () => {
     const fixture = new Fixture();
     fixture.add(3);
     fixture.take();
@@ -72,7 +72,7 @@ describe('OriginQueue', () => {
     expect(fixture.take()).toEqual([2, 3, 4, 5]);
   });
 
-  it('a rewind of the origin queue resends every write that is not yet applied', () => {
+  it('rewinding the write forwarding queue resends every write that is not yet applied', () => {
     const fixture = new Fixture();
     fixture.add(3);
     fixture.take();
@@ -83,14 +83,14 @@ describe('OriginQueue', () => {
     expect(fixture.take()).toEqual([3]);
   });
 
-  it('a rewind past the end of the origin queue does not mark unsent writes as sent', () => {
+  it('rewinding the write forwarding queue to a position past its end does not mark unsent writes as sent', () => {
     const fixture = new Fixture();
     fixture.add(2);
     fixture.queue.rewind(99);
     expect(fixture.take()).toEqual([1, 2]);
   });
 
-  it('the origin queue keeps the bytes that are sent but not applied within the window', () => {
+  it('a member limits the bytes of forwarded but not yet applied writes to its send window', () => {
     const fixture = new Fixture();
     for (let i = 0; i < 3; i++) {
       fixture.add(1, 1_000);
@@ -114,13 +114,13 @@ describe('OriginQueue', () => {
     expect(fixture.take(1_500)).toEqual([3, 4, 5, 6, 7, 8, 9]);
   });
 
-  it('the origin queue sends a single batch that is larger than the whole window', () => {
+  it('a member forwards a single batch of writes even if it is larger than the whole send window', () => {
     const fixture = new Fixture();
     fixture.add(1, 5_000);
     expect(fixture.take(10)).toEqual([1]);
   });
 
-  it('the origin queue counts a write and its bytes until the write is applied', () => {
+  it('the write forwarding queue counts a write and its bytes as pending until the write is applied', () => {
     const fixture = new Fixture();
     fixture.add(2, 100);
     expect(fixture.queue.count).toBe(2);
@@ -131,7 +131,7 @@ describe('OriginQueue', () => {
     expect([fixture.queue.count, fixture.queue.bytes]).toEqual([0, 0]);
   });
 
-  it('the origin queue throws when writes are applied out of order', () => {
+  it('the write forwarding queue throws when writes are applied out of order', () => {
     const fixture = new Fixture();
     fixture.add(2);
     fixture.take();
@@ -149,7 +149,7 @@ describe('OriginQueue under random sequences of add, send, apply and rewind', ()
     fc.record({ type: fc.constant('rewind' as const), n: fc.integer({ min: 0, max: 12 }) }),
   );
 
-  it('a leader that accepts only the next request number eventually receives every write', () => {
+  it('a leader that accepts forwarded writes only in sequence eventually receives every write, despite random resends', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const fixture = new Fixture();

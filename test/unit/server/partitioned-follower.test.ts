@@ -27,7 +27,7 @@ function touch(client: TestClient, number: number): void {
 }
 
 describe('a follower partitioned from its leader', () => {
-  it('a partitioned follower sends STALE after one to two seconds, and no bookmark or LIVE afterwards', () => {
+  it('a partitioned follower sends clients STALE after one to two seconds, and no watch progress or LIVE notices afterwards', () => {
     const { trio, follower, client, isLive } = setUp();
     expect(isLive).toBe(true);
     trio.partitioned.add(trio.idOf(follower));
@@ -59,7 +59,7 @@ describe('a follower partitioned from its leader', () => {
     expect(received.indexOf('live')).toBeGreaterThan(received.indexOf('created /a/missed'));
   });
 
-  it('a partitioned follower acknowledges no touches, and the session expires only after its full timeout', () => {
+  it('a partitioned follower acknowledges no session heartbeats, and the session expires only after its full timeout', () => {
     const { trio, follower, client } = setUp();
     touch(client, 1);
     trio.advance(300);

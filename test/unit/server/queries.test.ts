@@ -179,7 +179,7 @@ describe('batched reads', () => {
 });
 
 describe("the query for a session's ephemeral nodes", () => {
-  it("the owned query returns only the session's own nodes whose paths start with the prefix", () => {
+  it("a query for a session's ephemeral nodes returns only that session's nodes under the given path prefix", () => {
     const { driver } = setUp();
     const [ownSession, otherSession] = [driver.open(), driver.open()];
     driver.apply(create('/a'));
@@ -287,7 +287,7 @@ describe('admin queries', () => {
     expect(runQuery(none)).toMatchObject({ session: undefined, paths: [], more: false });
   });
 
-  it('the audit, overrides, departures and quotas queries reflect what operators did', () => {
+  it('operator actions (drain, quota, deregister) appear in the audit log and in the override, deregistration and quota listings', () => {
     const { driver, runQuery } = setUp();
     driver.apply(register('web', 'a', { isStatic: true }));
     const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
@@ -378,7 +378,7 @@ describe('the suspects query', () => {
     return `${result.suspects.map(({ instance }) => instance.id)}${result.more ? ' more' : ''}`;
   }
 
-  it("the suspects query returns pages sorted by ID, with each suspect's timeout and expiry times", () => {
+  it('timed-out instances are listed in pages sorted by ID, each with its timeout and expiry times', () => {
     const { driver, runQuery } = setUp();
     timeOut(
       driver,
@@ -396,7 +396,7 @@ describe('the suspects query', () => {
     });
   });
 
-  it('the suspects query ends a page at the byte limit', () => {
+  it('a page of timed-out instances ends at the response byte limit', () => {
     const { driver, runQuery } = setUp();
     const tags = { large: 'x'.repeat(NODE_DATA_BYTES_MAX / 2) };
     const count = Math.ceil(PAGE_BYTES_MAX / tags.large.length) + 1;
@@ -409,7 +409,7 @@ describe('the suspects query', () => {
     expect(runQuery<'suspects'>(query).more).toBe(true);
   });
 
-  it("the suspects query hides an unlisted suspect from a caller that the instance's ACL excluded", () => {
+  it('the list of timed-out instances omits one whose ACL denied the client read access', () => {
     const { driver } = setUp();
     const restrictAcl = setAcl('/services/web/b', [{ scheme: 'user', id: 'ann', permissions: 31 }]);
     timeOut(driver, [
@@ -421,7 +421,7 @@ describe('the suspects query', () => {
     expect(suspectIds(driver, { identities: ['user:ann'] })).toBe('a,b');
   });
 
-  it("the suspects query returns only the suspects in the caller's namespace", () => {
+  it("the list of timed-out instances contains only those in the client's namespace", () => {
     const { driver } = setUp();
     driver.apply({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     timeOut(driver, [register('web', 'a')], { namespace: 'staging' });

@@ -214,7 +214,7 @@ describe('expiry of overrides', () => {
   const activeOverrideIds = ({ driver }: Fixture) =>
     driver.tree.overridesPage({ service: 'web', after: '', limit: 10 }).overrides.map((o) => o.id);
 
-  it("an override expires when the log's timestamp reaches its expiry time, and other overrides remain", () => {
+  it('an operator override, such as a drain, expires when the log timestamp reaches its expiry time, and other overrides remain', () => {
     const fixture = new Fixture();
     fixture.apply(drain('a', 5_000), drain('b', 0), drain('c', 9_000));
     fixture.stampMs = 4_999;

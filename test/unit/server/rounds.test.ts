@@ -27,7 +27,7 @@ describe('read index rounds', () => {
     expect(results).toEqual(['a 7', 'b 7']);
   });
 
-  it('reads requested after a round started wait for the next round and share it', () => {
+  it('reads requested after a ReadIndex round has started wait for the next round and share it', () => {
     const fixture = new Fixture();
     fixture.request('a');
     fixture.rounds.startNext(0);
@@ -41,7 +41,7 @@ describe('read index rounds', () => {
     expect(fixture.results).toEqual(['a 7', 'b 9', 'c 9']);
   });
 
-  it('a round without a response is retried under a new ID', () => {
+  it('a ReadIndex round without a response is retried under a new ID', () => {
     const fixture = new Fixture();
     fixture.request('a');
     fixture.rounds.startNext(0);
@@ -54,7 +54,7 @@ describe('read index rounds', () => {
     expect(fixture.results).toEqual(['a 8']);
   });
 
-  it('a late response to an earlier attempt still completes a retried round', () => {
+  it('a late response to an earlier attempt still completes a retried ReadIndex round', () => {
     const fixture = new Fixture();
     fixture.request('a');
     fixture.rounds.startNext(0);
@@ -77,7 +77,7 @@ describe('read index rounds', () => {
     expect(fixture.results).toEqual(['a 3', 'b 9']);
   });
 
-  it('a failed round is retried on the next tick', () => {
+  it('a failed ReadIndex round is retried on the next tick', () => {
     const fixture = new Fixture();
     fixture.request('a');
     fixture.rounds.startNext(0);
@@ -89,7 +89,7 @@ describe('read index rounds', () => {
     expect(fixture.startedRoundIds).toHaveLength(2);
   });
 
-  it('no round starts when no read is waiting', () => {
+  it('no ReadIndex round starts when no read is waiting', () => {
     const fixture = new Fixture();
     expect(fixture.rounds.startNext(0)).toBe(false);
     fixture.rounds.retry(1_000);

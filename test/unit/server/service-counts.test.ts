@@ -24,7 +24,7 @@ function setUp() {
   return { driver, counts, apply };
 }
 
-it('instance counts follow every change of a queried service, and their timestamp moves only when they change', () => {
+it("a service's instance counts track every change, and their last-changed timestamp moves only when a count changes", () => {
   const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   const first = counts.getCounts('web');
@@ -65,7 +65,7 @@ it('an instance drained by an operator override is counted as draining', () => {
   expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, draining: 1 });
 });
 
-it('the counts of an empty service date from the departure of its last instance', () => {
+it("the last-changed time of an empty service's counts is when its last instance was deregistered", () => {
   const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   apply({
@@ -82,7 +82,7 @@ it('the counts of an empty service date from the departure of its last instance'
   expect(counts.getCounts('never')).toMatchObject({ ...ZERO_COUNTS, since: 0 });
 });
 
-it("a service's counts date from the change of its expected size, not from its last registration", () => {
+it("changing a service's expected instance count updates the last-changed time of its counts", () => {
   const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   const { since } = counts.getCounts('web');

@@ -52,7 +52,7 @@ describe('session timeout', () => {
     expect(advanceAndCollectDue(clocks, 100)).toEqual([{ session: 1, epoch: 1, cause: 'expiry' }]);
   });
 
-  it("a heartbeat from the session's current attachment restarts the timeout", () => {
+  it("a heartbeat from the session's current connection restarts the session timeout", () => {
     const clocks = clocksWithSessions(1);
     advanceAndCollectDue(clocks, 1_900);
     expect(clocks.touch(sid(1), 1)).toBe(true);
@@ -68,7 +68,7 @@ describe('session timeout', () => {
     expect(advanceAndCollectDue(clocks, 100)).toEqual([{ session: 1, epoch: 2, cause: 'expiry' }]);
   });
 
-  it('a heartbeat from an older attachment is rejected and does not restart the timeout', () => {
+  it("a heartbeat from a session's previous connection is rejected and does not restart the timeout", () => {
     const clocks = clocksWithSessions(1);
     advanceAndCollectDue(clocks, 1_000);
     clocks.start(sessionView(1, { epoch: 2 }));
@@ -113,7 +113,7 @@ describe('a session that is due for expiry', () => {
     expect(advanceAndCollectDue(clocks, 300)).toHaveLength(1);
   });
 
-  it('an expiry is not confirmed if the session sent a heartbeat during the quorum round', () => {
+  it('a session does not expire if it sends a heartbeat while the leader is confirming quorum for the expiry', () => {
     const clocks = clocksWithSessions(1);
     const [dueSession] = advanceAndCollectDue(clocks, 2_000);
     expect(clocks.touch(sid(1), 1)).toBe(true);
@@ -121,7 +121,7 @@ describe('a session that is due for expiry', () => {
     expect(advanceAndCollectDue(clocks, 1_900)).toEqual([]);
   });
 
-  it('an expiry is not confirmed if the session reattached during the quorum round', () => {
+  it('a session does not expire if it reconnects while the leader is confirming quorum for the expiry', () => {
     const clocks = clocksWithSessions(1);
     const [dueSession] = advanceAndCollectDue(clocks, 2_000);
     clocks.start(sessionView(1, { epoch: 2 }));
@@ -174,7 +174,7 @@ describe('session grace period', () => {
     expect(advanceAndCollectDue(clocks, 100)).toEqual([{ session: 1, epoch: 2, cause: 'expiry' }]);
   });
 
-  it('a disconnect starts no grace period for an old attachment, a second time, or without graceMs', () => {
+  it('a disconnect starts no grace period if the connection was superseded, the disconnect is a duplicate, or the session has no grace period', () => {
     const clocks = clocksWithSessions(1, { ...GRACE, epoch: 2 });
     expect(dropConnection(clocks, 1, 1)).toBe(false);
     expect(dropConnection(clocks, 1, 2)).toBe(true);
@@ -251,7 +251,7 @@ describe('a mass disconnect', () => {
     );
   });
 
-  it('grace stays suspended for one session timeout, even for a session that reconnects and drops again', () => {
+  it('after a mass disconnect, grace periods stay suspended for one session timeout, even for a session that reconnects and drops again', () => {
     const clocks = clocksAfterDisconnects(20, 20);
     advanceAndCollectDue(clocks, 5_000);
     clocks.start(sessionView(1, { ...GRACE, epoch: 2 }));

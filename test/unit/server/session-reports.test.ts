@@ -121,7 +121,7 @@ describe('a session heartbeat (touch)', () => {
     expect(fixture.acknowledged).toEqual(['6']);
   });
 
-  it("a heartbeat is acknowledged even if the leader's reply is too late to keep streams LIVE", () => {
+  it("a heartbeat is acknowledged even if the leader's reply arrives so late that the member already considers itself stale", () => {
     const fixture = new Fixture();
     fixture.touch(5, 0);
     const report = fixture.reports.build(100)[0]!;
@@ -162,7 +162,7 @@ describe('a session heartbeat (touch)', () => {
     expect(fixture.acknowledged).toEqual([]);
   });
 
-  it('a heartbeat from a newer attachment replaces the pending one from an older attachment', () => {
+  it("a heartbeat from a session's newer connection replaces the pending one from its older connection", () => {
     const fixture = new Fixture();
     fixture.touch(5, 0);
     fixture.touch(5, 10, 'again', 2);
@@ -189,7 +189,7 @@ describe('a connection closed by the client', () => {
     expect(reports.build(100)[0]!.closed).toEqual([]);
   });
 
-  it('after a state install, disconnects of ended or reattached sessions are no longer reported', () => {
+  it('after installing a snapshot, a member stops reporting disconnects of sessions that have ended or reconnected', () => {
     const fixture = new Fixture();
     for (const session of [5, 6, 7]) fixture.reports.closed(sid(session), 3);
     fixture.touch(8, 0);
@@ -204,7 +204,7 @@ describe('a connection closed by the client', () => {
 });
 
 describe('age of the last leader confirmation', () => {
-  it('the confirmation age is measured from when the report was sent, not from when the reply arrived', () => {
+  it('the time since the last leader confirmation is measured from when the member sent its request, not from when the reply arrived', () => {
     const { reports } = new Fixture();
     expect(reports.isConfirmed(0)).toBe(false);
     const report = reports.build(1_000)[0]!;
@@ -230,7 +230,7 @@ describe('age of the last leader confirmation', () => {
     expect(reports.isDue(1_500)).toBe(true);
   });
 
-  it('a late reply to an older report does not increase the confirmation age', () => {
+  it('a late leader reply to an older session report does not make the last leader contact look older', () => {
     const { reports } = new Fixture();
     const early = reports.build(1_000)[0]!;
     const late = reports.build(1_100)[0]!;
@@ -273,7 +273,7 @@ describe("the leader's reply to a session report", () => {
     expect(reports.confirmationAgeMs(1_300)).toBe(100);
   });
 
-  it('a member that always lags by more than the maximum confirmation age becomes unconfirmed', () => {
+  it('a member whose applied index lags the leader for too long considers itself stale, even though the leader replies', () => {
     const fixture = new Fixture();
     for (let nowMs = 0; nowMs < 10_000; nowMs += 100) {
       fixture.applied = Math.max(0, nowMs - 2 * CONFIRMATION_AGE_MS_MAX);

@@ -65,8 +65,8 @@ describe('a session that an operator revokes', () => {
   });
 });
 
-describe("a session's full result window", () => {
-  it('writes beyond a full result window are rejected until the client acknowledges and resends in order', () => {
+describe('a session at its limit of unacknowledged write results', () => {
+  it('a session with too many unacknowledged write results has further writes rejected until the client acknowledges and resends in order', () => {
     const solo = SingleMemberCluster.elected();
     const owner = solo.connectSession(1);
     const count = SESSION_WINDOW_SEQS_MAX + 5;

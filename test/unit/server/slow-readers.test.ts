@@ -13,7 +13,7 @@ function createFixture(others: readonly (readonly PollerDelay[])[] = []) {
   return { clock, readers: new SlowReaders(clock, { statuses } as never) };
 }
 
-it('the shutdown delay is 250 ms when all callers use streams', () => {
+it("an instance's shutdown delay is the 250 ms minimum when no client polls its service slowly", () => {
   const { readers } = createFixture();
   readers.recordPoll('web', 100);
   expect(readers.waitMs('web')).toBe(250);

@@ -99,7 +99,7 @@ test.each<[string, string, (i: number) => string[]]>([
   ['addresses of a range with the grant', 'ip:10.0.0.0/8', (i) => [`ip:10.0.${i >> 8}.${i % 256}`]],
   ['credentials beside an anonymous grant', 'anonymous', (i) => [`cert:c${i}`]],
 ])(
-  'a reporter with many %s counts as one reporter and does not crowd out others',
+  'a client that reports call statistics from many %s counts as one reporter and does not crowd out others',
   (_, name, identitiesFor) => {
     const member = createMemberWithRules({
       [name]: roleBinding('service'),
@@ -125,7 +125,7 @@ test('the reports of one identity to two members are merged, with client errors 
   ]);
 });
 
-test('an identity rejected by a member at its reporter limit is counted only once in the cluster', () => {
+test('a client whose call report one member rejects at its reporter limit, and another accepts, is counted once in the cluster', () => {
   const rules = { 'cert:*': roleBinding('service') };
   const [full, other] = [createMemberWithRules(rules), createMemberWithRules(rules)];
   for (let i = 0; i < SPLIT_REPORTERS_MAX; i++) full.report(`cert:c${i}`);

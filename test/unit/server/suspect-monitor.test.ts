@@ -75,11 +75,11 @@ describe('a suspect that stays listed while the other instances miss heartbeats'
     return { driver, last, leader };
   }
 
-  it("suspects stay listed until the expiry of the service's last session is committed", () => {
+  it("timed-out instances stay listed while the service's last remaining session is overdue but has not expired yet", () => {
     expect(instanceCount(createHeldSuspects().driver)).toBe(4);
   });
 
-  it('suspects are unlisted immediately when the last session sends a heartbeat after all', () => {
+  it("timed-out instances are unlisted immediately when the service's last overdue session sends a heartbeat after all", () => {
     const { driver, last, leader } = createHeldSuspects();
     leader.sessions.touch(last, 1);
     leader.advance(TICK_MS);
@@ -88,7 +88,7 @@ describe('a suspect that stays listed while the other instances miss heartbeats'
 });
 
 describe('a mass timeout', () => {
-  it('lists a mass timeout in one service at the full rate without reading its suspects every tick', () => {
+  it('the leader relists thousands of timed-out instances of one service at the maximum rate, without rescanning them every tick', () => {
     const [driver, ticks] = [createDriver(), 20];
     expire(
       driver,
@@ -131,7 +131,7 @@ describe('a mass timeout', () => {
     );
   });
 
-  it('removes all suspects whose ports were reused, even more than fit into one tick', () => {
+  it('the leader removes all timed-out instances whose ports were reused, even if that takes more than one tick', () => {
     const [driver, count] = [createDriver(), EXPIRIES_PER_TICK_MAX + 10];
     const session = registerInstances(driver, webServices(count));
     const { time } = driver;

@@ -173,7 +173,7 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('a?b?c?');
   });
 
-  it('suspects are not served when the first and third timeouts are more than a minute apart', () => {
+  it('timed-out instances are not kept listed when their timeouts are spread over more than a minute', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
@@ -181,7 +181,7 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('');
   });
 
-  it('the served suspects exclude an instance that timed out long before the others', () => {
+  it('when all instances have timed out, one that timed out long before the others is not kept listed', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
@@ -200,20 +200,20 @@ describe('instances that time out', () => {
     expect(lists).toEqual(['', '', 'a?b?c?d?e?f?']);
   });
 
-  it('repeated timeouts of the same instance id count as one', () => {
+  it('repeated timeouts of one instance ID count as a single timeout and do not trigger self-preservation', () => {
     const fleet = new Fleet();
     for (let i = 0; i < 4; i++) fleet.stopHeartbeats(fleet.start('web', 'x'));
     expect(fleet.list()).toBe('');
   });
 
-  it('suspects are not served while the service has a static instance', () => {
+  it('timed-out instances are not kept listed while the service has a static instance', () => {
     const fleet = new Fleet();
     fleet.writeAsOperator(register('web', 'a', { isStatic: true }));
     fleet.stopHeartbeats(fleet.start('web', 'xyz'));
     expect(fleet.list()).toBe('a');
   });
 
-  it('an instance that is served as a suspect still loses its locks when its session expires', () => {
+  it('a timed-out instance that is kept listed still loses its locks when its session expires', () => {
     const fleet = new Fleet();
     fleet.writeAsOperator(create('/lock'));
     const servers = fleet.start('web', 'abc');
@@ -233,7 +233,7 @@ describe('instances that time out', () => {
 
 describe('instances that leave without a timeout', () => {
   it.each([0, 500, TIMEOUT_MS])(
-    'instances whose connections close do not become suspects, with a grace period of %i ms',
+    'instances whose connections close are removed, not kept as possibly alive, with a grace period of %i ms',
     (graceMs) => {
       const fleet = new Fleet();
       fleet.kill(fleet.start('web', 'abcd', { graceMs }));
@@ -243,7 +243,7 @@ describe('instances that leave without a timeout', () => {
   );
 
   it.each([0, 500])(
-    'instances become suspects after a mass disconnect, with a grace period of %i ms',
+    'instances stay listed as possibly alive after a mass disconnect, with a grace period of %i ms',
     (graceMs) => {
       const fleet = new Fleet();
       fleet.kill(fleet.start('web', 'abcdefghijklmnopqrstuvwx', { graceMs }));
@@ -251,7 +251,7 @@ describe('instances that leave without a timeout', () => {
     },
   );
 
-  it('instances do not become suspects when their sessions are closed or revoked', () => {
+  it('instances are removed, not kept as possibly alive, when their sessions are closed or revoked', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcdef');
     for (const server of servers.slice(0, 3)) fleet.write(server, { kind: 'closeSession' });
@@ -299,7 +299,7 @@ describe('a partition', () => {
     expect(fleet.list()).toBe('ab');
   });
 
-  it('stops serving suspects at once when a new instance registers', () => {
+  it('timed-out instances stop being served as soon as a new instance registers', () => {
     const fleet = new Fleet();
     fleet.stopHeartbeats(fleet.start('web', 'abc'));
     fleet.start('web', 'x');
@@ -334,7 +334,7 @@ describe('the protection threshold', () => {
     expect(fleet.list()).toBe('a?b?c');
   });
 
-  it('a drained or DOWN suspect is not served, but is served once its drain is removed', () => {
+  it('a timed-out instance is not served if it was DOWN or drained, and is served again once its drain is removed', () => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 100 });
     const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
@@ -369,7 +369,7 @@ describe('suspects under a traffic split', () => {
     },
   );
 
-  it('with split weight 100, new-version suspects stay listed when an old instance reconnects first', () => {
+  it('with all traffic on the new version, its timed-out instances stay listed when an old-version instance reconnects first', () => {
     const fleet = new Fleet();
     fleet.split(100);
     const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW_VERSION)];
@@ -385,7 +385,7 @@ describe('a registration at the address and port of a suspect', () => {
     ['after the timeout', SETTLE_MS],
     ['before the timeout', 300],
   ])(
-    'a suspect is removed when another service registers at its address and port %s',
+    'a timed-out instance is removed when another service registers at its address and port %s',
     (_, afterMs) => {
       const fleet = new Fleet();
       fleet.stopHeartbeats(fleet.start('web', 'abc'), afterMs);
@@ -395,7 +395,7 @@ describe('a registration at the address and port of a suspect', () => {
     },
   );
 
-  it('suspects remain when another service at the same address and port times out with them', () => {
+  it('timed-out instances stay listed when another service at the same address and port times out with them', () => {
     const fleet = new Fleet();
     const servers = [
       ...fleet.start('web', 'abc'),
@@ -430,7 +430,7 @@ describe('probes that get no response', () => {
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
 
-  it('probe timeouts never shrink the instance list when each report first renews its session', () => {
+  it('health probe timeouts on all instances never shrink the instance list, even if each instance sends a heartbeat first', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.stopHeartbeats(servers, 200);
@@ -445,7 +445,7 @@ describe('probes that get no response', () => {
 });
 
 describe('a suspect', () => {
-  it('dropSuspects removes all suspects of a service, listed or not, and adds an audit entry', () => {
+  it('an operator can remove all timed-out instances of a service, listed or not, which adds an audit entry', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.stopHeartbeats(servers.slice(0, 3));
@@ -461,7 +461,7 @@ describe('a suspect', () => {
     [{}, 300_000],
     [{ suspectTimeoutMs: '20000' }, 20_000],
   ])(
-    'with the settings %j, a suspect is removed after %i ms with the reason "expired"',
+    'with the settings %j, a timed-out instance that is still listed is removed after %i ms with the reason "expired"',
     (fields, ms) => {
       const fleet = new Fleet();
       fleet.configure({ fields });

@@ -181,7 +181,7 @@ describe('a revision with thousands of events', () => {
 });
 
 describe('an idle connection', () => {
-  it('an idle connection with a watch gets a bookmark at least every second (W5)', () => {
+  it('an idle connection with a watch gets a progress notification (bookmark) at least every second (W5)', () => {
     const solo = SingleMemberCluster.elected();
     const reader = solo.connect();
     reader.watch('/');

@@ -21,7 +21,7 @@ function appliedRevisions({ deliveries }: TestClient): readonly number[] {
   return deliveries.flatMap((delivery) => (delivery.type === 'outcome' ? [delivery.revision] : []));
 }
 
-it('a write overtakes the queued writes of a client that has many pending', () => {
+it("a write from one client is applied ahead of another client's large backlog of queued writes", () => {
   const solo = setUp();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });

@@ -53,7 +53,7 @@ describe('a commit by a follower that lacks the latest configuration', () => {
   it.each([
     { before: 'a b +c', after: 'a b c' },
     { before: 'a b c d', after: 'a b c' },
-  ])("is accepted with a majority of the leader's voters: $before to $after", (scenario) => {
+  ])("the commit checker accepts a follower's commit backed by a majority of the leader's newer configuration: $before to $after", (scenario) => {
     expect(check(scenario)).toBe('');
   });
 
@@ -61,11 +61,11 @@ describe('a commit by a follower that lacks the latest configuration', () => {
     { before: 'a b +c', after: 'a b +c +d' },
     { before: 'a b +c +d', after: 'a b d +c' },
     { before: 'a b c d e', after: 'a b c d' },
-  ])('is reported with a majority of neither configuration: $before to $after', (scenario) => {
+  ])("the commit checker reports a follower's commit backed by a majority of neither the old nor the new configuration: $before to $after", (scenario) => {
     expect(check(scenario)).toMatch(/^C1: c commits 1, /);
   });
 
-  it('is reported with a majority only in the configuration of the leader of another term', () => {
+  it("the commit checker reports a follower's commit whose only majority is in the configuration of another term's leader", () => {
     expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(/^C1: c commits 1, /);
   });
 });

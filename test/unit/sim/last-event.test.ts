@@ -14,7 +14,7 @@ import { World } from '../../sim/world.js';
 const LINK = { minDelayMs: 1, meanMs: 1, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
 const NO_FAULTS = { members: 3, network: LINK, linksDiffer: false, diskDelayMsMax: 1 };
 
-test("an entry's apply time is that of the leader's response, even if the leader crashes while responding", async () => {
+test('the simulator records when an entry was applied, even if the leader crashes while responding to it', async () => {
   const world = new World(1);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...NO_FAULTS });
   const inspector = new WhiteBoxChecker(cluster);

@@ -40,7 +40,7 @@ test('a member restored from an old disk copy does not elect a leader that lacks
   expect([restored.fencings, cluster.problems]).toEqual([1, []]);
 });
 
-test('a member restored from a disk copy that lacks its vote is fenced and does not vote again', async () => {
+test('a member restored from a disk copy that lacks its vote stops serving and does not vote twice in that term', async () => {
   const cluster = await DamagedCluster.bootstrap(14);
   const restored = cluster.members[2]!;
   const copy = await takeDiskCopy(restored);
@@ -78,7 +78,7 @@ test('writes through a restored member are not mistaken for duplicates, even aft
   expect(cluster.problems).toEqual([]);
 });
 
-test('a member that only lost power is never fenced as an old disk copy', async () => {
+test('a member that only lost power is never mistaken for one restored from an old disk copy', async () => {
   const cluster = await DamagedCluster.bootstrap(13);
   for (let round = 0; round < 30; round++) {
     const sim = cluster.world.random.pick(cluster.members);

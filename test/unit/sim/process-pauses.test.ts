@@ -14,7 +14,7 @@ import { World } from '../../sim/world.js';
 
 const BASE_OPTIONS = { members: 3, tuning: DEFAULT_TUNING, raftLimits: RAFT_LIMITS_DEFAULT };
 
-test('a continuously writing client makes progress whenever a new client does, despite process pauses', async () => {
+test('a continuously writing client is not starved by newer clients while member processes pause', async () => {
   const world = new World(1);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...BASE_OPTIONS, diskDelayMsMax: 1 });
   clientNetOf(cluster);

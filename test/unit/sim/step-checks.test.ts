@@ -294,7 +294,7 @@ describe('state checks', () => {
   });
 });
 
-it('the member check reports a member that stops, is fenced, sees diverged state, or ends up stuck', () => {
+it("the simulator's member check reports a member that stops, fences itself, sees diverged state, or ends up stuck", () => {
   const fixture = new CheckerFixture();
   const ends = new ConvergenceChecker(fixture.problem);
   const parts = { integrity: { divergence: {} }, quarantine: { isOn: false } };

@@ -21,7 +21,7 @@ describe("the simulator's ground truth", () => {
     previousTerm: undefined,
   });
 
-  it('the ground truth is the result of applying the committed entries one by one', () => {
+  it("the simulator's reference state is the result of applying the committed entries one by one", () => {
     const violations = [] as string[];
     const groundTruth = new TruthLog((text) => violations.push(text));
     const { bytes } = createNoopBatch({ first: asIndex(1), term: asTerm(1), time: 0 });
@@ -39,7 +39,7 @@ describe("the simulator's ground truth", () => {
     expect(groundTruth.upTo(member).batches).toEqual([]);
   });
 
-  it('the ground truth reports an ephemeral node that outlives its session (I12)', () => {
+  it("the simulator's reference state reports an ephemeral node that outlives its session (I12)", () => {
     const violations = [] as string[];
     const groundTruth = new TruthLog((text) => violations.push(text));
     groundTruth.add(entry(1, encodeEntry(openBody())));

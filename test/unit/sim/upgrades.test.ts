@@ -36,7 +36,7 @@ async function restartWithVersion(
   await cluster.advance(1_200);
 }
 
-test('the cluster version stays through upgrades and rollbacks of members until the operator raises it', async () => {
+test('the cluster version does not change through member upgrades and rollbacks until the operator raises it', async () => {
   const cluster = await DamagedCluster.bootstrap(11, {
     ...SHORT_LOG,
     maxSupportedVersion: CURRENT,

@@ -392,7 +392,7 @@ describe('reading under ACLs', () => {
     expect(tree.canRead('/nowhere', [])).toBe(true);
   });
 
-  it('a listing without identities skips the ACL check', () => {
+  it('an internal child listing that passes no client identities skips the ACL check', () => {
     expect(createTreeWithAcl().tree.children('/p/shut', listOptions)!.nodes).toHaveLength(1);
   });
 });

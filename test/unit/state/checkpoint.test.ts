@@ -367,7 +367,7 @@ it('access rules are restored unchanged from a checkpoint', () => {
   });
 });
 
-it('an audit entry with maximum-length claimed and authenticated actor names survives a checkpoint', () => {
+it('an audit entry survives a checkpoint when both its self-reported and authenticated actor names have the maximum length', () => {
   const driver = new Driver();
   const actor = 'a'.repeat(TEXT_BYTES_MAX);
   const authenticatedName = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;

@@ -97,7 +97,7 @@ describe('an instance id that is already registered', () => {
     ],
   ];
   it.each(rows)(
-    'registering an id that is in use %s gives the expected result, which the preview predicts',
+    'registering an instance ID that is already in use %s succeeds or fails as the dry run predicts',
     (_, prepare, who, options, expectedResult) => {
       const fixture = createRegistered();
       prepare(fixture);
@@ -189,7 +189,7 @@ describe('updating or deregistering an instance', () => {
     ['operator', 'any', 'REPLACED', 'deleted', 'an operator may deregister any incarnation'],
   ];
   it.each(rows)(
-    'as %s with the %s incarnation, updating an instance gives %s and deregistering it gives %s (%s)',
+    'for requester %s with the %s registration revision, an instance update gives %s and a deregistration gives %s (%s)',
     (who, incarnationChoice, updateResult, deregisterResult) => {
       const { driver, holder, other, stat } = createRegistered();
       const sessions = { holder, other, operator: 0 };
@@ -274,7 +274,7 @@ describe('an operator’s override', () => {
     expect(driver.tree.get(PATH)!.override).toMatchObject({ action: 'drain' });
   });
 
-  it('removing an override emits one event, and removing a missing override emits none', () => {
+  it("lifting an operator's drain emits one event, and lifting it again emits none", () => {
     const { driver } = createRegistered();
     driver.execute(override('drain'));
     const { events } = driver.apply(override('lift'));
@@ -284,7 +284,7 @@ describe('an operator’s override', () => {
     expect(driver.apply(override('lift')).events).toEqual([]);
   });
 
-  it('a deregister override deletes the instance and blocks its id until the override is removed', () => {
+  it("an operator's forced deregistration deletes the instance and blocks its ID until the block is lifted", () => {
     const { driver, holder } = createRegistered();
     const sender = { session: holder, epoch: 1 };
     const { events } = driver.apply(override('deregister'));
@@ -295,7 +295,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
   });
 
-  it('a new override beyond OVERRIDES_MAX is rejected, but an existing one can be replaced', () => {
+  it('a new drain or block is rejected once the limit on operator overrides is reached, but an existing one can be replaced', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < OVERRIDES_MAX; i++) driver.execute(override('drain', { id: `i${i}` }));
@@ -303,7 +303,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(override('deregister', { id: 'i7' }))).toBe('done');
   });
 
-  it('a deregister override stops blocking the id at its expiry time', () => {
+  it("an operator's forced deregistration stops blocking the instance ID at its expiry time", () => {
     const { driver, holder } = createRegistered();
     driver.execute(override('deregister', { until: START_TIME_MS + 60_000 }));
     const sender = { session: holder, epoch: 1 };
@@ -312,7 +312,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
   });
 
-  it('an override can be set for an instance that is not registered', () => {
+  it('an operator can drain an instance that is not registered yet', () => {
     const driver = new Driver();
     expect(driver.apply(override('drain')).events).toEqual([]);
     expect(

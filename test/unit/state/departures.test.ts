@@ -116,7 +116,7 @@ describe('a departure record', () => {
     },
   );
 
-  it('a takeover by another session records a "replaced" departure, but a re-registration does not', () => {
+  it('a takeover by another session is recorded as a deregistration with reason "replaced", but a re-registration by the same session is not', () => {
     const { driver, other, stat } = withInstance();
     const sender = { session: other, epoch: 1 };
     driver.execute(register('web', 'a', { address: '::1', port: 82, takeover: true }), sender);
@@ -133,14 +133,14 @@ describe('a departure record', () => {
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
-  it('the departure record of a static instance has no session', () => {
+  it('the deregistration record of a static instance has no session', () => {
     const { driver } = withInstance({ isStatic: true });
     driver.execute(remove(PATH));
     const noSession = { session: 0, timeoutMs: 0, graceMs: 0, member: '' };
     expect(driver.tree.departures('web')).toMatchObject([{ ...noSession, port: 81 }]);
   });
 
-  it('the departure record of a node without instance data has no address', () => {
+  it('the deregistration record of a node without instance data has no address', () => {
     const driver = new Driver();
     for (const path of ['/services', '/services/web', PATH]) driver.execute(create(path));
     driver.execute(remove(PATH));
@@ -158,7 +158,7 @@ describe('a departure record', () => {
     expect(driver.tree.departures('web')).toMatchObject([{ reason: 'expired' }]);
   });
 
-  it('departures are recorded only for instance nodes, not for other deleted nodes', () => {
+  it('deregistration records are written only for instance nodes, not for other deleted nodes', () => {
     const driver = new Driver();
     for (const path of [
       '/a',
@@ -177,7 +177,7 @@ describe('a departure record', () => {
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
-  it('no departure is recorded when the deleting transaction is rolled back', () => {
+  it('no deregistration is recorded when the transaction that deletes the instance is rolled back', () => {
     const { driver } = withInstance();
     const operations = [remove(PATH), remove('/none')];
     driver.execute({ kind: 'transact', guards: [], operations });
@@ -192,7 +192,7 @@ describe('retention of departure records', () => {
     driver.execute(remove(`/services/${service}/${id}`));
   };
 
-  it('departure records remain after their service is deleted', () => {
+  it('deregistration records remain after their service is deleted', () => {
     const { driver } = withInstance();
     driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.tree.settings('web')).toBeUndefined();
@@ -200,7 +200,7 @@ describe('retention of departure records', () => {
     expect(driver.tree.departures('web', 'b')).toEqual([]);
   });
 
-  it('a service retains its last 50 departure records, oldest first', () => {
+  it('a service retains its last 50 deregistration records, oldest first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < 120; i++) churn(driver, 'web', `i${i}`);
@@ -211,7 +211,7 @@ describe('retention of departure records', () => {
     driver.tree.checkTree();
   });
 
-  it('the total number of departure records is bounded, and the oldest of any service are dropped first', () => {
+  it('the total number of deregistration records is bounded, and the oldest of any service are dropped first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const churnServices = (from: number, to: number) => {
@@ -237,7 +237,7 @@ describe('retention of departure records', () => {
     driver.tree.checkTree();
   });
 
-  it('when 2,000 instances depart in one revision, the last 50 are retained', () => {
+  it('when 2,000 instances are deregistered in one revision, only the last 50 deregistration records are retained', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const session = driver.open();
@@ -257,7 +257,7 @@ describe('retention of departure records', () => {
   it.each([
     ['an address over the length limit', { address: 'x'.repeat(1025), port: 1 }],
     ['more data than an instance may have', { address: 'x', port: 1, more: 'y'.repeat(64 * 1024) }],
-  ])('a departure record has no address if the node contained %s', (_, json) => {
+  ])('a deregistration record has no address if the instance node contained %s', (_, json) => {
     const driver = new Driver();
     const data = bytes(JSON.stringify(json));
     for (const path of ['/services', '/services/web']) driver.execute(create(path));

@@ -67,7 +67,7 @@ describe('requests forwarded by a member', () => {
     expect(driver.tree.revision).toBe(2);
   });
 
-  it("the tree tracks forwarded request numbers for the member's latest boot only", () => {
+  it("the state machine tracks a member's forwarded request numbers only since that member's latest restart", () => {
     const driver = new Driver();
     expect(driver.tree.originNumber(MEMBER, 1)).toBe(0);
     driver.apply(create('/a'), { number: 1, boot: 4 });
@@ -162,7 +162,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(create('/n4'), sessionRequest(4, 1))).toBe('created');
   });
 
-  it('a resent session request finds its stored result while the result window slides', () => {
+  it('a resent session request still gets its stored result while older results are being acknowledged and dropped', () => {
     const { driver, sessionRequest } = openSession();
     for (let seq = 1; seq <= 200; seq++) {
       driver.execute(create(`/n${seq}`), sessionRequest(seq, Math.max(0, seq - 10)));
@@ -174,20 +174,20 @@ describe('a session’s request', () => {
     expect(driver.tree.session(sessionRequest(0).session)!.lastSeq).toBe(200);
   });
 
-  it('a session request may acknowledge a seq that has not been used yet', () => {
+  it('a session request that acknowledges a sequence number not yet used is accepted and does not affect later requests', () => {
     const { driver, sessionRequest } = openSession();
     driver.execute(create('/a'), sessionRequest(1));
     expect(driver.executeForCode(create('/b'), sessionRequest(2, 1_000_000))).toBe('created');
     expect(driver.executeForCode(create('/c'), sessionRequest(3))).toBe('created');
   });
 
-  it('a skip command consumes its session seq', () => {
+  it('a no-op "skip" command consumes its session sequence number, so the next request is accepted', () => {
     const { driver, sessionRequest } = openSession();
     expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1))).toBe('done');
     expect(driver.executeForCode(create('/b'), sessionRequest(2))).toBe('created');
   });
 
-  it('a session request beyond the result window fails with WINDOW_FULL and does not consume its seq', () => {
+  it('a session with too many unacknowledged results gets WINDOW_FULL, and can retry with the same sequence number', () => {
     const { driver, sessionRequest } = openSession();
     driver.checksInvariants = false;
     for (let seq = 1; seq <= 1024; seq++) driver.execute({ kind: 'skip' }, sessionRequest(seq, 1));
@@ -197,7 +197,7 @@ describe('a session’s request', () => {
     driver.tree.checkTree();
   });
 
-  it("a session request beyond the result window's byte limit fails with WINDOW_FULL", () => {
+  it('a session whose unacknowledged results exceed the byte limit gets WINDOW_FULL', () => {
     const { driver, sessionRequest } = openSession();
     driver.checksInvariants = false;
     const path = `/${'x'.repeat(4000)}`;
@@ -209,7 +209,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(set(path), sessionRequest(seq, seq))).toBe('NO_NODE');
   });
 
-  it('a request from an older attachment gets MOVED, and one from a closed session SESSION_EXPIRED', () => {
+  it("a request from a session's previous connection fails with MOVED, and one from a closed session with SESSION_EXPIRED", () => {
     const { driver, sessionRequest } = openSession();
     driver.execute(create('/a'), sessionRequest(1));
     const repeated = driver.execute({
@@ -241,7 +241,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(create('/a'), sessionRequest(1))).toBe('created');
   });
 
-  it("a session's lastRevision advances with each request from its current attachment only", () => {
+  it("a session's last revision advances only with requests from its current connection", () => {
     const { driver, sessionRequest } = openSession();
     driver.execute(create('/a'), sessionRequest(1));
     driver.execute(create('/a'), sessionRequest(1));

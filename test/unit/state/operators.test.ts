@@ -144,7 +144,7 @@ describe('an override with an expiry time', () => {
     ...options,
   });
 
-  it('an override is tracked for expiry until it is removed or made permanent', () => {
+  it('a timed drain is tracked for expiry until it is lifted or made permanent', () => {
     const driver = new Driver();
     driver.execute(override());
     driver.execute(override({ id: 'b', until: 0 }));
@@ -157,7 +157,7 @@ describe('an override with an expiry time', () => {
     expect(timedOverrideIds()).toEqual([]);
   });
 
-  it('an override expires exactly once, and not if it was set again in the meantime', () => {
+  it('a timed drain expires exactly once, and not if an operator set it again in the meantime', () => {
     const driver = new Driver();
     driver.execute(register('web', 'a', { isStatic: true }));
     driver.execute(override());
@@ -314,7 +314,7 @@ describe('session information for operators', () => {
   });
 });
 
-it('a digest marker entry emits no events and leaves the digest unchanged', () => {
+it('a log entry that triggers a state digest check emits no events and leaves the digest unchanged', () => {
   const driver = new Driver();
   driver.execute(create('/a', { data: bytes('x') }));
   driver.execute(remove('/a'));

@@ -197,7 +197,7 @@ describe('a client with only the register grant', () => {
     return { driver, ownSession, otherSession };
   }
 
-  it('the register grant allows creating, updating and deleting an own ephemeral node, as in ZooKeeper', () => {
+  it('the register permission lets a client create, update and delete its own ephemeral instance node, as ZooKeeper clients do', () => {
     const { driver, ownSession } = createRegistrant();
     expect(driver.executeAs('cert:me', container('/services/web-a'))).toBe('created');
     expect(driver.executeAs('cert:me', ephemeral('/services/web-a/a'), ownSession)).toBe('created');
@@ -270,7 +270,7 @@ describe('a client with only the register grant', () => {
     expect(driver.executeAs('cert:me', command, ownSession)).toBe('DENIED');
   });
 
-  it('with the register grant, an id in use gives ID_IN_USE, and an ephemeral one can be taken over', () => {
+  it('a client with only the register permission gets ID_IN_USE for a taken ID, and may force a takeover of an ephemeral instance', () => {
     const { driver, ownSession } = createRegistrant();
     const registerId = (id: string, options: object) =>
       driver.executeAs('cert:me', register('web-b', id, { port: 81, ...options }), ownSession);
@@ -333,7 +333,7 @@ it('an admin bypasses node ACLs, but an operator does not', () => {
   expect(driver.tree.canRead('/secret', [ROOT_USER])).toBe(true);
 });
 
-it('an audit entry names both the claimed actor and the authenticated identity', () => {
+it('an audit entry names both the self-reported actor and the authenticated identity', () => {
   const driver = createEnforcingDriver();
   driver.executeAs(ROOT_USER, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
@@ -350,7 +350,7 @@ describe('lockout protection', () => {
     expect(driver.executeForCode(mode('enforce'))).toBe('done');
   });
 
-  it('the last admin cannot be removed or demoted until the mode is open again', () => {
+  it('the last admin cannot be removed or demoted until RBAC enforcement is turned off', () => {
     const driver = createEnforcingDriver();
     const removal = {
       kind: 'removeRule',

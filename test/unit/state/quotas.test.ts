@@ -183,7 +183,7 @@ describe('a quota', () => {
     expect(driver.executeForCode(setQuota('/q7', { nodes: 2 }))).toBe('done');
   });
 
-  it('a quota on more than 100,000 uncounted nodes is rejected until its subtrees have quotas', () => {
+  it('setting a quota on more than 100,000 nodes is rejected until quotas are set on smaller subtrees first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     driver.execute(create('/big'));

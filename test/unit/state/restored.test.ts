@@ -26,7 +26,7 @@ const listSuspects = ({ tree }: Driver) =>
     (name) => decodeInstance(tree.get(`/services/${name}`)!)?.suspect,
   );
 
-test('after a restore, instances stay as suspects in sessions that cannot be attached, and locks are deleted', () => {
+test('after a restore from backup, instances stay listed as unconfirmed, their old sessions cannot be resumed, and locks are deleted', () => {
   const { driver, before } = restoreState();
   expect(driver.names('/services/web')).toEqual(['a', 'b']);
   expect(listSuspects(driver)).toEqual(['web/a', 'web/b', 'api/a']);

@@ -74,7 +74,7 @@ describe('a change of access rules', () => {
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
-  it('a session review removes nothing if the permission was restored or rules are not enforced', () => {
+  it("rechecking a session's permissions removes nothing if the permission was restored or RBAC is not enforced", () => {
     const { driver, review } = registerAs();
     driver.execute(demoteToCaller('cert:web'));
     driver.execute(setRule('', { kind: 'mode', mode: 'report' }));

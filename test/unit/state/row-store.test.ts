@@ -38,7 +38,7 @@ const action = fc.record({
   type: fc.constantFrom('put', 'put', 'put', 'remove'),
 });
 
-it('each row holder reads its latest value, and views taken earlier do not change', () => {
+it('the row store returns the latest value of each row, and buffers returned earlier are never modified', () => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 1500, size: 'max' }), (actions) => {
       const store = new RowStore();
@@ -67,7 +67,7 @@ it('each row holder reads its latest value, and views taken earlier do not chang
   );
 });
 
-it('a few live rows among many deleted ones do not keep their slabs in memory', () => {
+it('a few live rows among many deleted ones do not keep their mostly empty shared buffers in memory', () => {
   const store = new RowStore();
   const survivors: FakeRowHolder[] = [];
   for (let i = 0; i < 100_000; i++) {
@@ -93,7 +93,7 @@ it('repeatedly overwritten values retain at most four times the memory they need
   expect(retained).toBeLessThan(needed * 4 + 32 * 1024);
 });
 
-it("restoring a released row brings back its data and its slab's live byte count", () => {
+it('undoing the removal of a row brings back its data and the live byte count of its shared buffer', () => {
   const store = new RowStore();
   const holder = new FakeRowHolder();
   store.put(holder, ROW_HEADER, filled(50, 7));

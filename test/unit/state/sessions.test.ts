@@ -73,7 +73,7 @@ describe('attaching to a session', () => {
 });
 
 describe('detaching a session', () => {
-  it('detachSession marks the session as detached and notifies the member only once', () => {
+  it('applying the same client disconnect twice marks the session as detached and reports the change only once', () => {
     const { driver, session } = withSession();
     const result = driver.apply(detach(session));
     expect(result.session).toEqual({ type: 'detached', session, epoch: 1 });

@@ -74,7 +74,7 @@ function turnSuspectsOff(driver: Driver): void {
 }
 
 describe('a session timeout', () => {
-  it('a session timeout moves listed instances to a placeholder session and deletes the other nodes', () => {
+  it("a session timeout moves instances that stay listed to a clientless placeholder session, and deletes the session's other nodes", () => {
     const { driver, session, sender } = registerInstance();
     driver.execute(create('/lock', { nodeKind: 'ephemeral' }), sender);
     driver.execute(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), sender);
@@ -93,7 +93,7 @@ describe('a session timeout', () => {
     expect(suspectStates(driver)).toEqual(['listed']);
   });
 
-  it('a session timeout deletes an unlisted instance and records it in the suspect table', () => {
+  it('a session timeout deletes an instance that is not kept listed, but records it as possibly alive', () => {
     const { driver, result } = timeOutInstance('unlisted');
     expect(formatEvents(result)).toEqual([`deleted ${A} expiry`]);
     expect([...driver.tree.sessions()]).toEqual([]);
@@ -110,7 +110,7 @@ describe('a session timeout', () => {
     ]);
   });
 
-  it('neither a timed-out session nor its placeholder session can be used or attached to', () => {
+  it('neither a timed-out session nor the placeholder session that holds its instances accepts writes or reconnects', () => {
     const { driver, session, sender } = timeOutInstance('listed');
     expect(driver.executeForCode(register('web', 'b'), sender)).toBe('SESSION_EXPIRED');
     for (const id of [session, driver.tree.get(A)!.stat.owner])
@@ -124,14 +124,14 @@ describe('a session timeout', () => {
         ).toBe('SESSION_EXPIRED');
   });
 
-  it('the timeout of a placeholder session removes its suspects', () => {
+  it('the expiry of a placeholder session removes the timed-out instances that it held', () => {
     const { driver } = timeOutInstance('listed');
     expire(driver, driver.tree.get(A)!.stat.owner, 'listed');
     expect([driver.names(WEB), suspectStates(driver)]).toEqual([[], []]);
     expect(driver.tree.departures('web', 'a')).toMatchObject([{ reason: 'expired' }]);
   });
 
-  it('a session timeout creates no suspect when suspectTimeoutMs is 0', () => {
+  it('a session timeout removes the instance completely when suspectTimeoutMs is 0', () => {
     const { driver, session } = registerInstance();
     turnSuspectsOff(driver);
     expect(formatEvents(expire(driver, session, 'listed'))).toEqual([`deleted ${A} expiry`]);
@@ -157,13 +157,13 @@ it.each<[string, (fixture: ReturnType<typeof registerInstance>) => unknown]>([
         ...AUDIT_INFO,
       }),
   ],
-])('an instance that is removed by %s does not become a suspect', (_, end) => {
+])('an instance removed by %s is not retained as possibly alive', (_, end) => {
   const fixture = registerInstance();
   end(fixture);
   expect([fixture.driver.names(WEB), suspectStates(fixture.driver)]).toEqual([[], []]);
 });
 
-it('writes to a listed suspect are denied, because they would make it look healthy', () => {
+it('writes to a timed-out instance that is still listed are denied, because they would make it look healthy', () => {
   const { driver } = timeOutInstance('listed');
   const data = encodeInstance(spec());
   const { incarnation } = readInstance(driver);
@@ -175,7 +175,7 @@ it('writes to a listed suspect are denied, because they would make it look healt
   expect(readInstance(driver).suspect).toBe(true);
 });
 
-it('a probe timeout creates no suspect for an instance whose data is too large to be marked DOWN', () => {
+it('a health probe timeout leaves no suspect record for an instance whose data is too large to be marked DOWN', () => {
   const { driver, sender } = registerInstance();
   const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
   const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
@@ -186,7 +186,7 @@ it('a probe timeout creates no suspect for an instance whose data is too large t
   expect(suspectStates(driver)).toEqual([]);
 });
 
-it('a listed suspect does not keep its namespace from being removed', () => {
+it('a timed-out instance that is still listed does not block the removal of its namespace', () => {
   const driver = new Driver();
   driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
   timeOutInstance('listed', registerInstance(driver, { namespace: 'staging' }));
@@ -205,8 +205,8 @@ it('a listed suspect does not keep its namespace from being removed', () => {
   expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);
 });
 
-describe('updateSuspect', () => {
-  it('updateSuspect lists, unlists and removes a suspect', () => {
+describe('leader updates to a timed-out instance', () => {
+  it('the leader can add a timed-out instance back to the instance list, take it out again, and remove it for good', () => {
     const { driver } = timeOutInstance('unlisted');
     expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
     expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true, port: 1 });
@@ -219,7 +219,7 @@ describe('updateSuspect', () => {
   });
 
   it.each(['unlist', 'end'] as const)(
-    'the updateSuspect action %s is ignored if it refers to an earlier timeout',
+    "the leader's %s command for a timed-out instance is ignored if the instance has since re-registered and timed out again",
     (action) => {
       const { driver } = timeOutInstance('listed');
       const { revision } = driver.tree;
@@ -229,7 +229,7 @@ describe('updateSuspect', () => {
     },
   );
 
-  it('a suspect is removed if listing it would exceed a quota', () => {
+  it('a timed-out instance is removed for good if listing it again would exceed a quota', () => {
     const { driver } = timeOutInstance('unlisted');
     driver.execute(setQuota(WEB, { nodes: 1 }));
     expect([update(driver, 'list'), suspectStates(driver)]).toEqual([[], []]);
@@ -237,7 +237,7 @@ describe('updateSuspect', () => {
 });
 
 describe('suspects as seen by ZooKeeper clients', () => {
-  it('ZooKeeper clients still see a suspect that results from a probe timeout or a restore', () => {
+  it('ZooKeeper clients still see an instance that is unconfirmed because of a health probe timeout or a backup restore', () => {
     const { driver, sender } = registerInstance();
     const { tree } = driver;
     expect(driver.apply(REPORT, sender).events.map(visibleEventType)).toEqual(['changed']);
@@ -246,7 +246,7 @@ describe('suspects as seen by ZooKeeper clients', () => {
     expect([readInstance(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
   });
 
-  it('a suspect hidden from ZooKeeper clients is subtracted only from node counts that include it', () => {
+  it('a timed-out instance hidden from ZooKeeper clients is subtracted only from the descendant counts of its readable ancestors', () => {
     const { hidden } = timeOutInstance('listed').driver.tree;
     const paths = ['/', WEB, '/services/api', toNamespaceRoot('staging')];
     expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
@@ -255,7 +255,7 @@ describe('suspects as seen by ZooKeeper clients', () => {
 });
 
 describe('a registration under the id of a listed suspect', () => {
-  it('a registration under the id of a listed suspect takes over its node, from any address', () => {
+  it('registering the ID of a timed-out but still listed instance takes over its node, from any address', () => {
     const { driver } = timeOutInstance('listed');
     const { createRevision } = driver.tree.get(A)!.stat;
     const other = { session: driver.open(), epoch: 1 };
@@ -266,7 +266,7 @@ describe('a registration under the id of a listed suspect', () => {
   });
 
   it.each(['ephemeral', 'persistent'] as const)(
-    'a plain %s create replaces a listed suspect at the same path',
+    'creating a plain %s node replaces a timed-out but still listed instance at the same path',
     (nodeKind) => {
       const { driver } = timeOutInstance('listed');
       const other = { session: driver.open(), epoch: 1 };
@@ -290,14 +290,14 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     ['an operator deregisters it', { ...override, action: 'deregister', reason: '', until: 0 }],
     ['an operator drops the suspects', DROP],
     ['its service is deleted', { kind: 'deleteTree', path: WEB }],
-  ])('a suspect is removed when %s', (_, body) => {
+  ])('a timed-out instance is removed for good when %s', (_, body) => {
     const { driver } = timeOutInstance(listing);
     expect(driver.execute(body).type).not.toBe('refused');
     const node = driver.tree.get(A);
     expect([node && decodeInstance(node)?.suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
-  it('a suspect remains when an instance registers at another port, address or namespace', () => {
+  it('a timed-out instance is retained when another instance registers at a different port, address or namespace', () => {
     const { driver } = timeOutInstance(listing);
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
     const results = [
@@ -311,13 +311,13 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     expect(suspectStates(driver)).toEqual([listing]);
   });
 
-  it('a drain override applies to a suspect', () => {
+  it("an operator's drain also applies to a timed-out instance", () => {
     const { driver } = timeOutInstance(listing);
     driver.execute({ ...override, action: 'drain', reason: '', until: 0 });
     expect(driver.tree.members.suspects(WEB)).toMatchObject([{ state: 'DRAINING' }]);
   });
 
-  it('a restore clears the suspect table, and keeps only listed suspects as restored instances', () => {
+  it('a backup restore keeps a timed-out instance only if it was still listed, and marks it as restored', () => {
     const { driver } = timeOutInstance(listing);
     driver.tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
     driver.tree.checkTree();
@@ -326,7 +326,7 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     expect(node && decodeInstance(node)!.restored).toBe(listing === 'listed' || undefined);
   });
 
-  it('a suspect survives a checkpoint, and a registration at its address still removes it', () => {
+  it('a timed-out instance survives a checkpoint reload, and a registration at its address still removes it', () => {
     const { driver } = timeOutInstance(listing);
     const loaded = new Driver(reloadFromCheckpoint(driver.tree));
     expect(loaded.tree.digest()).toBe(driver.tree.digest());
@@ -347,12 +347,12 @@ function reloadFromCheckpoint(tree: Tree): Tree {
 }
 
 describe('an unlisted suspect of an empty service', () => {
-  it('an unlisted suspect is removed when a client deletes its service', () => {
+  it('the record of an unlisted timed-out instance is removed when a client deletes its service', () => {
     const { driver } = timeOutInstance('unlisted');
     expect([driver.executeForCode(remove(WEB)), suspectStates(driver)]).toEqual(['deleted', []]);
   });
 
-  it('an unlisted suspect is removed with its namespace', () => {
+  it('the record of an unlisted timed-out instance is removed with its namespace', () => {
     const driver = new Driver();
     const service = `${toNamespaceRoot('staging')}${WEB}`;
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
@@ -362,7 +362,7 @@ describe('an unlisted suspect of an empty service', () => {
     expect(suspectStates(driver, service)).toEqual([]);
   });
 
-  it('an unlisted suspect survives the reaping of its service, and can be listed once the service is back', () => {
+  it('an unlisted timed-out instance survives the automatic cleanup of its empty service, and can be listed once the service is back', () => {
     const { driver } = timeOutInstance('unlisted');
     const { createRevision, modifyRevision, createCount } = driver.tree.get(WEB)!.stat;
     const reap = { kind: 'reap', path: WEB, createRevision, modifyRevision, createCount } as const;
@@ -384,7 +384,7 @@ describe('an instance that was registered with a token', () => {
     return registerInstance(driver, { identities: ['token:web'] });
   }
 
-  it('a timed-out instance becomes a suspect while the token it registered with is valid', () => {
+  it('a timed-out instance stays listed as possibly alive if the token it registered with is still valid', () => {
     expect(suspectStates(timeOutInstance('listed', withToken()).driver)).toEqual(['listed']);
   });
 
@@ -400,14 +400,14 @@ describe('an instance that was registered with a token', () => {
       (driver) => driver.execute(setRule('web', { kind: 'role', grants: ['read /'] })),
     ],
   ])("when the instance's token %s", (_, invalidate) => {
-    it('a timed-out instance does not become a suspect if its token is no longer valid for it', () => {
+    it('a timed-out instance is removed completely if the token it registered with no longer permits its registration', () => {
       const { driver, session } = withToken();
       invalidate(driver);
       expire(driver, session, 'listed');
       expect([driver.names(WEB), suspectStates(driver)]).toEqual([[], []]);
     });
 
-    it('an unlisted suspect is removed instead of listed if its token is no longer valid for it', () => {
+    it('a timed-out instance is removed instead of relisted if the token it registered with no longer permits its registration', () => {
       const { driver } = timeOutInstance('unlisted', withToken());
       invalidate(driver);
       expect([update(driver, 'list'), suspectStates(driver)]).toEqual([[], []]);
@@ -421,7 +421,7 @@ describe('a probe timeout', () => {
     return { ...fixture, result: fixture.driver.apply(REPORT, fixture.sender) };
   }
 
-  it('a probe timeout lists the instance as a suspect and keeps it in its own session', () => {
+  it('a health probe timeout marks the instance as suspect but keeps it UP and in its own session', () => {
     const { driver, session, result } = reportProbeTimeout();
     expect(formatEvents(result)).toEqual([`changed ${A} loss`]);
     expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
@@ -431,7 +431,7 @@ describe('a probe timeout', () => {
     ]);
   });
 
-  it('after a probe timeout, the instance is DOWN while the suspect is unlisted and after it is removed', () => {
+  it('an instance whose health probe timed out is UP while the leader keeps serving it, and DOWN otherwise', () => {
     const { driver } = reportProbeTimeout();
     const states = (['unlist', 'list', 'end'] as const).map((action) => {
       update(driver, action);
@@ -444,7 +444,7 @@ describe('a probe timeout', () => {
     ]);
   });
 
-  it('a probe timeout changes nothing for an instance that is already a suspect or DOWN', () => {
+  it('a health probe timeout changes nothing for an instance that has already timed out or is DOWN', () => {
     const { driver, sender } = reportProbeTimeout();
     expect(formatEvents(driver.apply(REPORT, sender))).toEqual([]);
     update(driver, 'end');
@@ -464,7 +464,7 @@ describe('a probe timeout', () => {
     expect([readInstance(driver).state, suspectStates(driver)]).toEqual(['DOWN', []]);
   });
 
-  it('the next probe result clears a suspect that a probe timeout created', () => {
+  it('the next health probe result clears the suspect flag that a probe timeout set', () => {
     const { driver, sender } = reportProbeTimeout();
     const { incarnation } = driver.tree.get(A)!.stat;
     const { data } = register('web', 'a', { port: 1 });
@@ -472,7 +472,7 @@ describe('a probe timeout', () => {
     expect([readInstance(driver).suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
-  it('closing the session removes a suspect that a probe timeout created', () => {
+  it('closing the session removes an instance that was marked suspect after a health probe timeout', () => {
     const { driver, sender } = reportProbeTimeout();
     driver.execute({ kind: 'closeSession' }, sender);
     expect(suspectStates(driver)).toEqual([]);

@@ -220,7 +220,7 @@ describe("advancing a node's counters (for imported nodes)", () => {
   const createSequential = (driver: Driver, name: string) =>
     driver.execute(create(`/queue/${name}`, { sequential: true }));
 
-  it("after a node's counters are advanced, its version and sequential names continue from them", () => {
+  it("after an import advances a node's version and child counter, later writes and sequential names continue from those values", () => {
     const driver = new Driver();
     driver.execute(
       transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]),
@@ -236,7 +236,7 @@ describe("advancing a node's counters (for imported nodes)", () => {
     expect(driver.executeForCode(set('/a', 'y', 0))).toBe('set');
   });
 
-  it("advancing a node's counters to lower values changes nothing", () => {
+  it("setting a node's version and child counter to lower values changes nothing", () => {
     const driver = new Driver();
     driver.execute(transact([create('/queue'), raise('/queue', 3, 42)]));
     const before = driver.tree.digest();
@@ -244,7 +244,7 @@ describe("advancing a node's counters (for imported nodes)", () => {
     expect(driver.tree.digest()).toBe(before);
   });
 
-  it('advancing counters needs CREATE or WRITE permission, unless the same transaction created the node', () => {
+  it("advancing a node's version or child counter needs WRITE or CREATE permission, unless the same transaction created the node", () => {
     const driver = new Driver();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }];
     expect(driver.executeForCode(transact([create('/a', { acl }), raise('/a', 1, 1)]))).toBe(

@@ -271,7 +271,7 @@ describe('value history at its total size limit', () => {
     return driver;
   }
 
-  it('a full value history evicts the oldest values of the largest consumer and keeps small ones', () => {
+  it('a full value history evicts the oldest values of the subtree that uses the most space, and keeps those of small subtrees', () => {
     const driver = createFullHistory();
     driver.tree.checkTree();
     expect(driver.historyTexts('/config/limit')).toEqual(['one']);

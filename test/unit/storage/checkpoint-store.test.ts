@@ -88,7 +88,7 @@ describe('the checkpoint store', () => {
     await snapshot.close();
   });
 
-  it('the checkpoint store switches to an installed state only after it is verified', async () => {
+  it('the checkpoint store switches to a snapshot received from another member only after verifying its digest', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
@@ -175,7 +175,7 @@ describe('a state install interrupted by power loss', () => {
     await next.switchTo();
   }
 
-  it('power loss during an install leaves either the old or the new state, with a matching log', async () => {
+  it('power loss during a snapshot install leaves either the old or the new state, with a matching log', async () => {
     const outcomes = new Set<string>();
     for (let trial = 0; trial < 150; trial++) {
       const machine = createCrashableMachine();

@@ -126,7 +126,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  it("after a flipped bit, the vote is still known if the damaged frame's header or a newer frame has it", async () => {
+  it("after a bit flip in the log, the Raft vote is recovered from the damaged frame's intact header or from a newer frame", async () => {
     const { bytes, name, lastFrame } = await writeLog();
     for (const offset of [512, lastFrame - 512 + 90, lastFrame + 700]) {
       const flipped = bytes.slice();
@@ -146,7 +146,7 @@ describe('a flipped bit', () => {
   });
 });
 
-it('a lost last segment is detected even if a crash left the previous segment unsealed', async () => {
+it('a lost last log segment is detected even if a crash left the previous segment without its end marker', async () => {
   const disk = newDisk();
   const smallSegments = { segmentBytes: 4096 };
   const { log } = await openTestWal(disk, smallSegments);
@@ -182,7 +182,7 @@ describe('a misdirected write of the newest frame', () => {
     return recover(name, after);
   }
 
-  it('a misdirected newest frame is reported as damage, because it may have been acknowledged', async () => {
+  it('a last log frame written at the wrong offset is reported as damage, because it may have been acknowledged', async () => {
     for (const shiftBytes of [512, 1024, -512, -1024]) {
       const { recovered } = await recoverMisdirected(shiftBytes);
       expect([shiftBytes, recovered.damage === undefined]).toEqual([shiftBytes, false]);
@@ -200,7 +200,7 @@ describe('a misdirected write of the newest frame', () => {
     expect(intact.length).toBeGreaterThan(0);
   });
 
-  it('a newest frame written over an older one does not cause an older vote to be trusted', async () => {
+  it('when the last log frame overwrites an older frame, recovery does not trust an outdated Raft vote', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     for (let i = 1; i <= 4; i++)
@@ -300,7 +300,7 @@ describe('quarantine', () => {
     return diskWith(name, bytes);
   }
 
-  it('a quarantine survives restarts, keeps the damaged files, and ends when it is lifted', async () => {
+  it('a member with a corrupt log stays quarantined across restarts, and keeps the damaged files, until the quarantine is lifted', async () => {
     const disk = await createDamagedDisk();
     const first = await openTestWal(disk);
     expect(first.recovered.damage).toMatchInlineSnapshot(
@@ -322,7 +322,7 @@ describe('quarantine', () => {
     });
   });
 
-  it('entering quarantine is atomic, at whichever step the power fails', async () => {
+  it('quarantining a corrupt log is atomic, at whichever step the power fails', async () => {
     const { bytes, name } = await writeLog();
     bytes[520]! ^= 1;
     let isDone = false;

@@ -161,7 +161,7 @@ describe('storage', () => {
     expect(formatEntries(recovered.runs)).toEqual(expectedEntries(1, 2));
   });
 
-  it('startOver discards the log and state but keeps the vote, and retains the old log for inspection', async () => {
+  it("resetting a member's storage discards the log and state but keeps the Raft vote, and retains the old log for inspection", async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -181,7 +181,7 @@ describe('storage', () => {
     expect([formatEntries(recovered.runs), checkpoint]).toEqual([expectedEntries(1, 2), undefined]);
   });
 
-  it('a quarantine with startsOver discards the state and log at the next open', async () => {
+  it('a quarantine that requests a storage reset discards the state and log at the next start', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -220,7 +220,7 @@ describe('storage', () => {
     }
   });
 
-  it('startOver can be repeated after a crash interrupts it, and the vote survives', async () => {
+  it('a storage reset can be repeated after a crash interrupts it, and the Raft vote survives', async () => {
     for (let steps = 0; steps < 12; steps++) {
       const machine = newMachine();
       const first = await openMemory(machine);

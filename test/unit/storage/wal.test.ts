@@ -208,7 +208,7 @@ describe('the write-ahead log', () => {
 });
 
 describe('checking that the log files still exist', () => {
-  it('isInPlace ignores a segment that the log itself drops during the check, but detects a lost one', async () => {
+  it('the check for a deleted log segment ignores one that the log itself removes meanwhile, but detects one deleted externally', async () => {
     const pendingChecks: (() => void)[] = [];
     const disk = newDisk({
       schedule: (operation, complete) => {

@@ -183,7 +183,7 @@ describe('in-memory network', () => {
     expect([...a.recorder.downPeers, ...b.recorder.downPeers]).toEqual([]);
   });
 
-  it('a clogged link holds messages and delivers them in order once it is unclogged', () => {
+  it('a stalled link in the in-memory network holds messages and delivers them in order once it resumes', () => {
     const { a, b, network, time } = createNetwork(RELIABLE_POLICY);
     network.clog(A, B);
     sendMany(a, 5);
@@ -213,7 +213,7 @@ describe('in-memory network', () => {
     expect(a.recorder.connects).toEqual([B, B]);
   });
 
-  it('a peer is not reported down if it lost power, or if it died behind a partition', () => {
+  it('the in-memory network does not report a peer as down if it lost power or died behind a partition', () => {
     const poweredOff = createNetwork({ ...RELIABLE_POLICY, closeDetectionMs: () => undefined });
     poweredOff.network.kill(B);
     poweredOff.time.run(10_000);

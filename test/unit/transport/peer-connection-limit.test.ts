@@ -25,7 +25,7 @@ class FakeSocket extends EventEmitter {
   }
 }
 
-test('at the limit, the oldest unauthenticated peer connection of the host with the most is evicted', () => {
+test('at the peer connection limit, the host with the most unauthenticated connections loses its oldest one', () => {
   const limiter = new PeerConnectionLimiter();
   const connectFrom = (host: string, port: number): FakeSocket => {
     const connection = new FakeSocket(host, port);

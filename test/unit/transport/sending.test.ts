@@ -295,7 +295,7 @@ describe('per-peer send queue', () => {
 });
 
 describe('peer link writer', () => {
-  it('the link writer has at most one window of bulk data ahead of a heartbeat, and resumes on acks', () => {
+  it('the peer link writer sends at most one flow-control window of bulk data ahead of a heartbeat, and resumes on acks', () => {
     const sink = new SlowSink();
     const linkWriter = new LinkWriter(sink);
     for (let i = 1; i <= 20; i++) linkWriter.send(encodePayloads([forward(i, 300_000)]));

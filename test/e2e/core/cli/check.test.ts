@@ -135,7 +135,7 @@ const SERVER_SCRIPT = `
   console.log('pid', process.pid);`;
 
 describe('a wrapped command', () => {
-  it('a wrapped command’s state follows its health check, and it drains before it receives SIGTERM', async () => {
+  it('`rollcall register` sets its child process’s instance state from the health check, and drains the instance before forwarding SIGTERM', async () => {
     const args = [
       '--id',
       'a',
@@ -212,7 +212,7 @@ describe('a server behind NAT or port mapping', () => {
     expect(await getUrl('outer')).toBe(ADVERTISED_URL);
   });
 
-  it('a wrapped command with --advertise turns UP once it listens on its local port', async () => {
+  it('`rollcall register --advertise` marks the instance UP once its child process listens on the local port', async () => {
     const serverScript =
       "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
     const args = ['--advertise', advertisedAddress, '--', process.execPath, '-e', serverScript];

@@ -31,7 +31,7 @@ it('startGuarded runs the command with the given environment', async () => {
   expect(await runShell('[ "$PORT" = 4711 ]', { ...process.env, PORT: '4711' }).exited).toBe(0);
 });
 
-it('a guarded command does not inherit the guard’s pipe to the parent process', async () => {
+it('a child process started by startGuarded does not inherit the pipe that detects the parent’s exit', async () => {
   expect(await runShell('[ ! -e /dev/fd/3 ]').exited).toBe(0);
 });
 

@@ -98,7 +98,7 @@ describe('the instance list', () => {
     expect(leave).toMatchObject({ reason: 'disconnected', instance: { id: 'a' } });
   });
 
-  it('a `register` process restarted within its grace period keeps its position and causes only one change event', async () => {
+  it('an instance whose `rollcall register` process is restarted within the disconnect grace period keeps its position in the list and emits one change event', async () => {
     const linesBefore = parseLines(watch).length;
     const killedAtMs = performance.now();
     registrars.get(LONG_GRACE_ID)!.kill('SIGKILL');

@@ -159,7 +159,7 @@ it('`render` rejects conflicting output paths, malformed arguments and invalid t
   expect(badOutputRun).toMatchObject({ code: 1 });
 });
 
-it('`render` turns a traffic split into equivalent weights, and omits a version at 0 %', async () => {
+it('`rollcall render` converts a traffic split into per-instance weights, and omits instances of a version that gets 0% of traffic', async () => {
   const setSplit = (weight: number) =>
     rig.client.admin.setService('shared', {
       fields: { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' },

@@ -248,7 +248,7 @@ describe('tree rm', () => {
     expect((await runTree('ls', '/old')).code).toBe(1);
   });
 
-  it('tree rm -r deletes a subtree too large for one revision in parts and reports that it does so', async () => {
+  it('`tree rm -r` deletes a subtree in batches, and says so, when it is too large to delete atomically', async () => {
     await using client = connect(processes.endpoints);
     await client.create('/large');
     for (let group = 0; group < 11; group++) {

@@ -22,7 +22,7 @@ async function start(service: string, slowMs: number, ...behaviorArgs: string[])
 
 // A process started by npm receives Ctrl-C twice: once from the terminal and once from npm.
 test.each(['SIGTERM', 'SIGINT'] as const)(
-  'on a repeated %s, a served application finishes in-flight requests, deregisters and exits with 0',
+  'an application started with serve() finishes in-flight requests, deregisters and exits with 0 when it receives %s twice in quick succession',
   async (signal) => {
     const { child, ended, url } = await start(signal, 600);
     const getEvents = await recordLifecycle(stage.client, signal);
@@ -38,7 +38,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   },
 );
 
-test('a second Ctrl-C after a delay terminates a served application immediately, despite in-flight requests', async () => {
+test('a second Ctrl-C one second after the first terminates an application started with serve() immediately, despite in-flight requests', async () => {
   const { child, ended, url } = await start('hurried', 60_000);
   const requestArrived = once(child.stdout, 'data');
   fetch(url).catch(() => undefined);
@@ -50,7 +50,7 @@ test('a second Ctrl-C after a delay terminates a served application immediately,
   expect(await ended).toEqual([null, 'SIGINT']);
 });
 
-test('a served application terminates on SIGINT even if its own code left a handle open', async () => {
+test('an application started with serve() terminates on SIGINT even if it leaves a handle open', async () => {
   const { child, ended } = await start('open', 0, 'open');
   const getEvents = await recordLifecycle(stage.client, 'open');
   child.kill('SIGINT');
@@ -66,7 +66,7 @@ test('an application that installs its own signal handler decides when the proce
   expect(await ended).toEqual([7, null]);
 });
 
-test('a served application exits within 10 s of SIGTERM when the cluster is unreachable', async () => {
+test('an application started with serve() exits within 10 s of SIGTERM when the cluster is unreachable', async () => {
   const { child, ended } = await start('alone', 0);
   stage.cluster.pause('r1');
   onTestFinished(() => stage.cluster.resume('r1'));

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 
-test('a Consul request whose connection is reset before accept has no source address and cannot change instances of other clients', async () => {
+test('a Consul maintenance request from a client whose IP address is unknown (connection reset early) does not affect other clients’ instances', async () => {
   const consul = await ConsulHarness.start();
   onTestFinished(() => consul.stop());
   await consul.client.register('of-the-sdk', { address: '10.0.0.7', port: 1 });

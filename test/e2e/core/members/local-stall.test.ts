@@ -109,7 +109,7 @@ test('a peer that responds counts as alive even if the local event loop stalled 
   expect(await isAlive).toBe(true);
 });
 
-test('a hello that arrived during a local event-loop stall does not time out, on inbound and outbound links', async () => {
+test('a peer handshake does not time out when the peer’s hello arrived while the local event loop was blocked (inbound and outbound)', async () => {
   const { seen } = accept(await acceptFromFakePeer(PEER_HELLO));
   blockEventLoop(2_200);
   await expect.poll(() => seen.greeted || seen.ended).toBe(true);

@@ -86,7 +86,7 @@ describe('peer failure probe', () => {
     for (const socket of open) socket.destroy();
   });
 
-  it('the probe reports down when a dying process accepts one last connection and stops listening', async () => {
+  it('the peer liveness probe reports down when the peer resets the connection and then stops listening', async () => {
     const [server, port] = await listen((socket) => {
       socket.resetAndDestroy();
       server.close();

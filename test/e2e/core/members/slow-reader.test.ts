@@ -128,7 +128,7 @@ function trackPeakMemory(member: TestMember): () => number {
   };
 }
 
-test('slow readers get a resync snapshot or coalesced changes, while other watchers receive every change', async () => {
+test('clients that stop reading catch up with a snapshot or coalesced changes, while other watchers receive every change', async () => {
   const launch = faultyMemberLaunch({ limits: { HISTORY_BYTES_MAX: HISTORY_BYTES } });
   const cluster = await TestCluster.start({ launch });
   const leader = await cluster.untilLeader();

@@ -156,7 +156,7 @@ describe('a registered server', () => {
     expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE'));
   });
 
-  test('a draining instance emits join, change and leave events in revision order and leaves discovery', async () => {
+  test('watchers see join, change and leave events in revision order when an instance registers and drains, and it is then no longer discovered', async () => {
     const client = connectClient();
     const service = uniqueName('web');
     const events: InstanceEvent[] = [];
@@ -203,7 +203,7 @@ describe('a registered server', () => {
     expect(instances.map(({ address }) => address)).toEqual(['10.0.0.2']);
   });
 
-  test('a registration that is deregistered by ID does not register again', async () => {
+  test('the SDK does not register an instance again after it is explicitly deregistered by ID', async () => {
     const client = connectClient();
     const service = uniqueName('web');
     const registration = await client.register(service, { port: 1 });

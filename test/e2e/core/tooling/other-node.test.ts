@@ -18,7 +18,7 @@ test('child processes started as "node" use the Node.js version that runs the te
   expect(stdout.trim()).toBe(process.version);
 });
 
-test('--node fails with an explanation, without a fallback, when the version cannot be installed', async () => {
+test('`npm test -- --node VERSION` fails with an explanation, and runs no tests, when that Node.js version cannot be installed', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-node-'));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const runWithMissingVersion = () =>
@@ -36,7 +36,7 @@ test('--node fails with an explanation, without a fallback, when the version can
   await expect(runWithMissingVersion()).rejects.toMatchObject(failureWith('no package nodejs'));
 });
 
-test('--node accepts the path of an executable only if it is Node.js', async () => {
+test('`npm test -- --node PATH` accepts only the path of a Node.js executable', async () => {
   // The script reruns itself under the Node.js given by the first `--node`. That run rejects the
   // second, invalid `--node`, which shows that the rerun happened.
   const args = ['--node', process.execPath, '--node', 'latest'];
@@ -49,7 +49,7 @@ test('--node accepts the path of an executable only if it is Node.js', async () 
   });
 });
 
-test('--node rejects a value that is neither a version nor a path', async () => {
+test('`npm test -- --node` rejects a value that is neither a Node.js version nor a path', async () => {
   for (const args of [['--node'], ['--node', 'latest'], ['--node=24x']])
     await expect(run(process.execPath, [SCRIPT, ...args])).rejects.toMatchObject({
       code: 1,

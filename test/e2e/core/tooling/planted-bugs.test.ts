@@ -43,7 +43,7 @@ describe('each planted bug', () => {
   }, 120_000);
 
   it.each(plantedBugs)(
-    'each edit of planted bug $name matches exactly one place in the code and changes it',
+    'each patch of mutation test $name matches exactly one place in the code and changes it',
     ({ edits }) => {
       for (const { file, find, replace } of edits) {
         expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
@@ -52,7 +52,7 @@ describe('each planted bug', () => {
     },
   );
 
-  it('no planted bug causes a syntax error, which would be mistaken for an invariant violation', () => {
+  it('no mutation-testing patch causes a syntax error, which would be mistaken for a detected bug', () => {
     const syntaxErrors = plantedBugs.flatMap(({ name, edits }) =>
       [...new Set(edits.map(({ file }) => file))].flatMap((file) => {
         const edited = edits
@@ -68,7 +68,7 @@ describe('each planted bug', () => {
     expect(syntaxErrors).toEqual([]);
   });
 
-  it('every planted bug has a unique name, a rule, and a seed limit or model in which it is detected', () => {
+  it('every mutation-testing patch has a unique name, the rule that it breaks, and a seed limit or model-checker scenario that detects it', () => {
     expect(new Set(plantedBugs.map(({ name }) => name)).size).toBe(plantedBugs.length);
     expect(plantedBugs.length).toBeGreaterThanOrEqual(30);
     for (const { rule, bug, seedsMax, world } of plantedBugs) {

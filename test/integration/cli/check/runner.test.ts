@@ -65,7 +65,7 @@ it('the check runner reports each state change once and logs the reason', async 
   expect(registration.logLines).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
 });
 
-it('the check runner keeps the state when a server flaps faster than the rise and fall thresholds', async () => {
+it('the health check runner keeps the instance state when results alternate too quickly to reach the consecutive success or failure threshold', async () => {
   let requestCount = 0;
   const port = await startHttpServer((_, response) => {
     requestCount++;

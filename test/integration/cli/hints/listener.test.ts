@@ -59,7 +59,7 @@ const NON_MEMBER_SERVERS: readonly (readonly [string, () => Server])[] = [
 ];
 
 test.each(NON_MEMBER_SERVERS)(
-  'findListener identifies %s as not being a member’s client port',
+  'the endpoint diagnosis recognizes that %s is not a member’s client port',
   async (_description, create) => {
     const endpoint = await listen(create());
     const listener = await identifyListener(endpoint);
@@ -68,7 +68,7 @@ test.each(NON_MEMBER_SERVERS)(
   },
 );
 
-test('findListener reports a server that never responds as a possibly hung member', async () => {
+test('the endpoint diagnosis reports a server that never responds as a possibly hung member', async () => {
   const endpoint = await listen(createTcp(() => undefined));
   const listener = await identifyListener(endpoint);
   expect(listener?.isOtherProgram).toBe(false);
@@ -78,7 +78,7 @@ test('findListener reports a server that never responds as a possibly hung membe
   expect((await diagnoseEndpoints([endpoint]))!.hint).toBe(FIND_MEMBERS_HINT);
 });
 
-test('findListener identifies a ZooKeeper port, and returns undefined for a member’s client port', async () => {
+test('the endpoint diagnosis identifies a ZooKeeper port, and reports no problem for a member’s client port', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
   const listener = await identifyListener(cluster.zookeeper);
   expect(listener?.reason).toContain('ZooKeeper');

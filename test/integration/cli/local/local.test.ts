@@ -94,7 +94,7 @@ test('a requested ZooKeeper port that is in use is rejected with a free port as 
   expect((error as UsageError).hint).toMatch(/--zookeeper-port \d+$/);
 });
 
-test('compatibility listeners without an explicit port use the cluster’s port offset, and are disabled if that port is unavailable', async () => {
+test("a local cluster shifts default compatibility ports (such as ZooKeeper's) by the same offset as its base port, and disables a listener whose port is unavailable", async () => {
   const port = await occupyIsolatedPort();
   const defaultPort = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
   const planWithZooKeeperPort = (zookeeper: number) =>

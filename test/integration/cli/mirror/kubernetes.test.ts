@@ -171,7 +171,7 @@ test('mirroring all namespaces appends the namespace to service names and skips 
   expect(sliceStore.list().instances.map(({ service }) => service)).toEqual(['web.shop']);
 });
 
-test('an unchanged EndpointSlice keeps its instance objects on a relist, so they are not copied again', () => {
+test('after relisting Kubernetes, the mirror reuses the instance objects of an unchanged EndpointSlice and rebuilds those of a changed one', () => {
   const sliceStore = new EndpointSliceCache(false);
   const [firstSlice, secondSlice] = [
     slice('web-x', [pod('a', '10.0.0.1')]),
@@ -244,7 +244,7 @@ function writeForever(response: ServerResponse): void {
   writeNextChunk();
 }
 
-test('the Kubernetes source treats null items as an empty list, and fails on an endless watch line', async () => {
+test('the Kubernetes mirror source treats `items: null` as an empty list, and fails when a watch event exceeds the size limit', async () => {
   const empty = { metadata: { resourceVersion: '7' }, items: null };
   const result = await watchUntilError((isWatch, response) => {
     if (isWatch) writeForever(response);

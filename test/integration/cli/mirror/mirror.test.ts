@@ -133,7 +133,7 @@ test('the mirror skips and logs an instance whose ID is already used by another 
   expect(first).toMatchObject({ address: '10.0.0.9' });
 });
 
-test('two clusters that mirror each other both remove a deregistered instance', async () => {
+test('when two clusters mirror each other, a deregistered instance disappears from both instead of being copied back', async () => {
   const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
   const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   startMirror(target, createClusterSource(sourceCluster), 'east');
@@ -215,7 +215,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   },
 );
 
-test('the mirror logs one failure and backs off when the source repeatedly lists and then fails', async () => {
+test('the mirror logs one error and backs off when the source registry repeatedly returns a list and then fails its watch', async () => {
   const target = (await startCluster()).connect();
   const attemptTimesMs: number[] = [];
   const source = createFakeSource(async function* (attempt, signal) {

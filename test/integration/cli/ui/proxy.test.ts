@@ -151,7 +151,7 @@ test('`rollcall ui` responds with 503 and a displayable reason when no member is
   ]);
 });
 
-test('the cookie alone, which browsers also send to other ports, grants access only to static UI files', async () => {
+test('`rollcall ui` serves only static files to a request that has the session cookie but not the secret header', async () => {
   const uiServer = await startUiProxy([(await startMember('r1')).address]);
   const { origin } = new URL(uiServer.address);
   const { cookie, [UI_RELAY_HEADER]: key } = extractCredentials(
@@ -179,7 +179,7 @@ test.each(['http://other.example/ui/', '//other.example/ui/', '/\\other.example/
   },
 );
 
-test('an event stream is relayed with chunked encoding while it is open', async () => {
+test('`rollcall ui` forwards server-sent events to the browser as they arrive, before the stream ends', async () => {
   const { address, server } = await startMember('r1');
   const uiServer = await startUiProxy([address]);
   const headers = extractCredentials(await sendRequest(uiServer.address));

@@ -205,7 +205,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(new Set(uncaughtErrors)).toEqual(new Set([callbackError]));
   });
 
-  test('INVALID_ARGUMENT is reported as a client error', async () => {
+  test('a gRPC call that fails with INVALID_ARGUMENT is recorded as client_error, not as a server error', async () => {
     const server = await serve('a');
     const results: string[] = [];
     const onView: ResolverOptions['onView'] = (discovery) =>
@@ -217,7 +217,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(results).not.toContain('error');
   });
 
-  test('the onView callback can observe every call, and fails only its own channel if it throws', async () => {
+  test("the resolver's onView callback receives the Discovery and can observe every call; if it throws, only that channel fails", async () => {
     await serve('a');
     const results: string[] = [];
     const onView: ResolverOptions['onView'] = (discovery) =>

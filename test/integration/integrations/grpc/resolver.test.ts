@@ -223,7 +223,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await waitForSpread(caller, (names) => names.length === 2);
   });
 
-  test('new channels use the client most recently installed for their scheme, and existing channels keep theirs', async () => {
+  test('new channels use the Rollcall client most recently installed for their URI scheme, while existing channels keep their original client', async () => {
     await serve('a');
     const otherCluster = await startTestCluster({ members: 1 });
     try {

@@ -123,7 +123,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   const connections = () => servers.reduce((sum, server) => sum + server.connections(), 0);
   const findServer = (id: string) => servers.find(({ name }) => name === id)!;
 
-  test('three channels with a subset of 2 keep two connections each and replace a server that dies', async () => {
+  test('three channels, each limited to a subset of two instances, keep two connections each and replace a server that dies', async () => {
     const callers = [
       await openChannel(2, 'one'),
       await openChannel(2, 'two'),
@@ -180,7 +180,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(() => connections() === 2, 'no other server is connected');
   });
 
-  test('a channel with a subset rejects calls beyond the concurrency limit', async () => {
+  test('a channel limited to a subset of instances still rejects calls beyond the concurrency limit', async () => {
     const { getSubsetIds, caller } = await openChannel(1, 'one', {
       balancing: { subset: 1, limits: { maxRequests: 2 } },
     });

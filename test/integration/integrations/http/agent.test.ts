@@ -52,7 +52,7 @@ describe('instance selection', () => {
     expect(servers.map(({ server }) => server.accepted)).toEqual([1, 1, 1]);
   });
 
-  test('one Agent serves http and https URLs, and the instance’s registration decides whether TLS is used', async () => {
+  test('one HTTP Agent serves both http and https URLs, and connects without TLS to an instance that registered without it', async () => {
     await world.serve('a');
     const [response] = await once(
       getSecurely('https://web/', { agent: createTestAgent() }),
@@ -107,7 +107,7 @@ describe('call result reporting', () => {
     expect(reports[0]!.latencyMs).toBeGreaterThan(0);
   });
 
-  test('an isFailure callback that throws does not leave an Agent request counted as active', async () => {
+  test('a request through the HTTP Agent is no longer counted as in flight after the isFailure callback throws', async () => {
     await world.serve('a');
     const { reports, countInFlight } = spyOnPicks(world.discovery);
     const uncaughtErrors = collectUncaught();
@@ -220,7 +220,7 @@ describe('socket management', () => {
     await until(() => server.sockets === 0, 'the socket is closed');
   });
 
-  test('the Agent closes its sockets when the discovery is closed', async () => {
+  test('the HTTP Agent closes its sockets when the service discovery that it uses is closed', async () => {
     const { server } = await world.serve('a');
     await fetchText(createTestAgent());
     await world.discovery.close();

@@ -83,7 +83,7 @@ describe('instance selection', () => {
     await expect(directRequest).rejects.toMatchObject(expectedError);
   });
 
-  test('the dispatcher evicts only the least recently used discoveries when it exceeds its service limit', async () => {
+  test('a dispatcher that exceeds its limit of cached services stops watching only the least recently used ones', async () => {
     await world.serve('a');
     const dispatcher = createTestDispatcher({}, world.client as never);
     const countDiscoveries = () => world.client.describe().discoveries.length;
@@ -112,7 +112,7 @@ describe('instance selection', () => {
     await expect(pendingResponse).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
   });
 
-  test('a service without instances fails at once with NO_INSTANCE', async () => {
+  test('a dispatcher request to a service without instances fails immediately with NO_INSTANCE', async () => {
     await expect(fetchServerName(createTestDispatcher())).rejects.toMatchObject({
       code: 'NO_INSTANCE',
     });
@@ -235,7 +235,7 @@ describe('call result reporting', () => {
     expect(results).toEqual(['ok', 'ok', 'client_error', 'error', 'error', 'ok']);
   });
 
-  test('a dispatcher request stays active until its body ends, but its latency is measured to the headers', async () => {
+  test('a dispatcher request counts as in flight until its response body ends, but its latency is measured only until the headers arrive', async () => {
     let end = () => {};
     const handler = (_: unknown, response: never) => {
       const typedResponse = response as { write(text: string): void; end(): void };
@@ -404,7 +404,7 @@ describe('connection pools', () => {
     await closed;
   });
 
-  test('closing the discovery closes the dispatcher and its sockets', async () => {
+  test('closing the service discovery also closes the dispatcher that uses it, and its sockets', async () => {
     const { server } = await world.serve('a');
     const dispatcher = createTestDispatcher();
     await fetchServerName(dispatcher);

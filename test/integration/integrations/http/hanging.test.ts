@@ -61,7 +61,7 @@ test('the dispatcher retries an idempotent request on another instance after att
   expect(server.accepted).toBeGreaterThan(0);
 });
 
-test('caller timeouts count against an instance, which is ejected after five of them', async () => {
+test('requests that the caller aborts with a timeout count as instance failures, and five of them eject the instance from load balancing', async () => {
   await world.serve('hangs', { handler: () => {} });
   await world.serve('a');
   const view = await world.client.discover('web', { balancer: 'round-robin' }).ready({ min: 2 });
@@ -75,7 +75,7 @@ test('caller timeouts count against an instance, which is ejected after five of 
   expect(await countByServer(dispatcher, 10)).toEqual({ a: 10 });
 });
 
-test('dispatcher retries are limited by the discovery’s retry budget', async () => {
+test('dispatcher retries are limited by the configured retry budget', async () => {
   for (const name of ['a', 'b', 'c'])
     await world.serve(name, { handler: ({ socket }) => socket.destroy() });
   const balancing = { retry: { budgetPercent: 0, minRetries: 1 } };

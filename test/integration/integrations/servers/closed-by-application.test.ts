@@ -140,7 +140,7 @@ describe.each(Object.keys(REGISTRATION_METHODS))(
     const closeServer = (server: Server) =>
       new Promise<Error | undefined>((resolve) => server.close(resolve));
 
-    test('a closing server still responds, with "Connection: close", to callers that have not been notified yet', async () => {
+    test('a closing server still responds, with "Connection: close", to clients that have not yet learned that it is draining', async () => {
       const { server, url } = await startRegisteredServer('answers');
       const getEvents = await recordLifecycle(stage.client, `${method}-answers`);
       const closed = closeServer(server);
@@ -154,7 +154,7 @@ describe.each(Object.keys(REGISTRATION_METHODS))(
       await expect(fetch(url)).rejects.toThrow();
     });
 
-    test('close() sets listening to false immediately, and a second close() fails as in Node.js', async () => {
+    test('close() on a registered server sets listening to false immediately, and a second close() fails with ERR_SERVER_NOT_RUNNING', async () => {
       const { server } = await startRegisteredServer('twice');
       const firstClose = closeServer(server);
       expect(server.listening).toBe(false);
@@ -229,7 +229,7 @@ test('the SDK restores a server’s original close method when its registration 
   expect(Object.hasOwn(server, 'close')).toBe(false);
 });
 
-test('a closing Fastify app keeps responding until callers are notified, even if only app.server was registered', async () => {
+test('a closing Fastify app keeps responding while it drains, even if only its underlying app.server was registered', async () => {
   const app = Fastify();
   app.get('/', async () => 'hello');
   await app.listen({ port: 0, host: HOST });

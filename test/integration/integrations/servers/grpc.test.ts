@@ -176,7 +176,7 @@ test('an already bound gRPC server is registered on the port given in boundPort'
   expect(await callEcho(runningServer.url, 'a')).toBe('a');
 });
 
-test('a server from another copy of grpc-js requires credentials, and can be served after the failed attempt', async () => {
+test('serving a gRPC server built with another copy of grpc-js fails without explicit credentials, and succeeds when retried with them', async () => {
   const server = new older.Server();
   server.addService(ECHO as older.ServiceDefinition, {
     echo: ({ request }: { request: string }, done: older.sendUnaryData<string>) =>
@@ -217,7 +217,7 @@ test('another gRPC server can bind the port immediately after the application ca
 });
 
 test.each(Object.keys(SHUTDOWN_METHODS))(
-  'when the application calls %s, callers are notified before the gRPC server stops',
+  'when the application calls %s, the gRPC server is drained and deregistered before it stops',
   async (method) => {
     const server = createEchoServer();
     const service = `author-${method}`;

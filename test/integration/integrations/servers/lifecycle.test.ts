@@ -132,7 +132,7 @@ describe('stopping', () => {
   afterEach(() => void process.off(SIGNAL, appSignalHandler));
   const countSignalListeners = () => process.listenerCount(SIGNAL);
 
-  test('repeated calls to stop() return the same promise', async () => {
+  test('calling stop() repeatedly on a server started with serve returns the same promise', async () => {
     const runningServer = await stage.serve('once', createHelloServer());
     const stopped = runningServer.stop();
     expect(runningServer.stop()).toBe(stopped);

@@ -80,7 +80,7 @@ test('a client with one watch is notified before most watches of a client that h
   await until(async () => greedyCounts.notified === GREEDY_WATCHES, 'all watches are notified');
 });
 
-test('calls on a new connection keep their order while the member determines its quota key', async () => {
+test('1,000 writes sent at once on a new connection are applied in order, although the first ones arrive before the client is authenticated', async () => {
   const { cluster, client } = await setUp();
   await client.create('/last', '');
   const token = await client.admin.access.createToken('ben', { roles: ['service'] });

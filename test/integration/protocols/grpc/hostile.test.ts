@@ -87,7 +87,7 @@ describe('raw bytes sent to the gRPC port', () => {
   });
 });
 
-it('requests beyond a connection’s budget for incomplete requests are rejected, and later requests succeed', async () => {
+it('when a connection holds too much data in unfinished requests, the excess requests get RESOURCE_EXHAUSTED and later requests succeed', async () => {
   const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
   session.on('error', () => {});
   const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };

@@ -38,7 +38,7 @@ async function setUp(members: 1 | 3) {
   return { cluster, client, caller, registerStream, countSessions };
 }
 
-test('a stream-bound registration started without a quorum has exactly one session after the quorum returns', async () => {
+test('a RegisterStream call started without a quorum has exactly one session after the quorum returns', async () => {
   const { cluster, client, registerStream, countSessions } = await setUp(3);
   const [, second, third] = cluster.members.map(({ name }) => name);
   for (const name of [second!, third!]) cluster.pause(name);
@@ -54,7 +54,7 @@ test('a stream-bound registration started without a quorum has exactly one sessi
   for (const { call } of streams) call.cancel();
 });
 
-test('a stream-bound registration survives a loss of quorum that outlasts its session timeout', async () => {
+test('an instance registered with RegisterStream survives a loss of quorum that outlasts its session timeout', async () => {
   const { cluster, client, registerStream } = await setUp(3);
   const timeoutMs = 3_000;
   const { call } = registerStream('a', 1, 2_000, timeoutMs);
@@ -74,7 +74,7 @@ test('a stream-bound registration survives a loss of quorum that outlasts its se
   call.cancel();
 });
 
-test('rejected stream-bound registrations leave no session behind', async () => {
+test('RegisterStream calls that are rejected because the instance ID is taken leave no session behind', async () => {
   const { client, registerStream, countSessions } = await setUp(1);
   const { call } = registerStream('x', 1);
   await until(

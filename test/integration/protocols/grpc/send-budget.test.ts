@@ -95,7 +95,7 @@ test('unread unary responses use bounded memory, do not block writes, and all ar
   expect(Math.min(...lengths)).toBeGreaterThan(data.length);
 });
 
-test('when the member’s send budget is exceeded, only the client that does not read is disconnected', async () => {
+test("when the member's limit on unsent response bytes is exceeded, only the client that does not read is disconnected", async () => {
   const { sendBufferBudget } = harness.member.service.connections;
   await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
   const idleSession = connect(`http://${harness.address}`);

@@ -124,7 +124,7 @@ it('a slow subscriber’s backlog is dropped at the limit and replaced by a resy
   expect([backlog.total, call.errors]).toEqual([SUBSCRIPTIONS_WAITING_MAX - 101, []]);
 });
 
-it('at the backlog limit, a subscriber with no changes to drop is disconnected and its backlog is released', async () => {
+it("when the member's limit on buffered data is reached, a slow subscriber that is still receiving its snapshot is disconnected with RESOURCE_EXHAUSTED", async () => {
   for (const id of ['a', 'b', 'c']) await register('w2', id);
   const backlog = { total: SUBSCRIPTIONS_WAITING_MAX };
   const call = new ManualReadCall('w2');
@@ -194,7 +194,7 @@ async function stallSubscribersUnderSplit(service: string, backlog: { total: num
   return calls;
 }
 
-it('slow subscribers of a service with a traffic split share one outdated view and get coalesced changes', async () => {
+it('slow subscribers of a service with a traffic split share one buffered instance list, and get the missed changes in one message when they read again', async () => {
   const backlog = { total: 0 };
   const calls = await stallSubscribersUnderSplit('w5', backlog);
   for (const id of ['b', 'c']) await register('w5', id, 1);

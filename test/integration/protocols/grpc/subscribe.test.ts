@@ -165,7 +165,7 @@ async function registerMany(stream: SessionStream, service: string): Promise<voi
 }
 
 describe('a service of 20 000 instances', () => {
-  it('20,000 instances are delivered by Subscribe, Instances and an SDK watch, and removed in one revision', async () => {
+  it('a service with 20,000 instances is delivered in full by Subscribe, Instances and an SDK watch, and closing their session removes all of them in one revision', async () => {
     const service = 'many';
     // The member caches the services of earlier tests for a while, each with a watch.
     const cachedWatches = harness.member.service.status().watches;

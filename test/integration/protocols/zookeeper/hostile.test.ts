@@ -125,7 +125,7 @@ it('a ZooKeeper client that does not read gets backpressure, and receives every 
   connection.close();
 });
 
-it('a wchc output larger than the socket buffers is delivered completely to a client that reads it late', async () => {
+it('the output of the ZooKeeper `wchc` command is delivered completely when it exceeds the socket buffers and the client reads it late', async () => {
   const connection = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const paths = Array.from({ length: 4_000 }, (_, i) => `/${i}/${'x'.repeat(4_000)}`);
   for (let i = 0; i < paths.length; i += 200)

@@ -164,7 +164,7 @@ test('rollcall why names token expiry as the cause for SDK and TTL registrations
   expect(text).not.toContain('killed');
 });
 
-test('why names the expired token from a request that was rejected after the departure', async () => {
+test('`rollcall why` names the expired token by finding a login that was rejected just after the instance was deregistered', async () => {
   await addToken('brief', { ttlMs: 5_000, expiresInMs: 5_000 });
   await http.put('/services/web/instances/rest?ttl=8s', ENDPOINT, bearer('brief'));
   const departures = () => admin.admin.departures('web');

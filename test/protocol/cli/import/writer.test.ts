@@ -152,7 +152,7 @@ test('an import from a live ZooKeeper copies ACLs and counters, and skips epheme
   expect((await client.acl('/moved/secret'))?.acl).toEqual(READ_ONLY_ACL);
 });
 
-test('an import fails promptly, naming the cause, if ZooKeeper is down, is no ZooKeeper or lacks the path', async () => {
+test('an import fails promptly and names the cause if the source is down, is not a ZooKeeper server, or lacks the path', async () => {
   const other = await startTestCluster({ members: 1, zookeeper: true });
   const connection = await ZooKeeperConnection.open([other.zookeeper], NO_CREDENTIALS);
   const reading = new ZooKeeperTree(connection, new ImportStats()).read('/');

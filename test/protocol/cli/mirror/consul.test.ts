@@ -59,7 +59,7 @@ test('the Consul mirror aborts a response whose body never ends', async () => {
   );
 });
 
-test('a passing Consul instance that Rollcall marks as a suspect is mirrored as DOWN', () => {
+test('a timed-out instance that Rollcall\'s Consul API reports as passing with the note "suspect" is mirrored as DOWN', () => {
   const Checks = [{ Status: 'passing', Notes: 'suspect' }];
   expect(fromConsulEntry({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
 });

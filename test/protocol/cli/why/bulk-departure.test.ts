@@ -43,7 +43,7 @@ async function registerAndClose(prefix: string, count: number): Promise<void> {
 const readFacts = (id: string): Promise<InstanceDetails> =>
   fetchInstanceDetails(client, { service: 'web', id });
 
-it('rollcall why uses the bulk change event for an instance whose departure record was evicted', async () => {
+it('`rollcall why` falls back to the mass deregistration event for an instance whose own deregistration record was evicted', async () => {
   const recorded = new Set((await client.admin.departures('web')).map(({ id }) => id));
   const ids = Array.from({ length: INSTANCE_COUNT }, (_, i) => `m${i}`).filter(
     (id) => !recorded.has(id),
@@ -60,7 +60,7 @@ it('rollcall why uses the bulk change event for an instance whose departure reco
   }
 });
 
-it('rollcall why uses no bulk change event for a recorded departure or an unknown instance', async () => {
+it('`rollcall why` cites no mass deregistration event for an instance that has its own record or never existed', async () => {
   const [last] = await client.admin.departures('web');
   expect(await readFacts(last!.id)).toMatchObject({
     departures: [{ id: last!.id }],

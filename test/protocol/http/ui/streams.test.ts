@@ -54,7 +54,7 @@ class BrowserTab {
 const register = (id: string) =>
   member.put(`/services/web/instances/${id}?ttl=600s`, { port: 8080, address: '10.0.0.1' });
 
-test('all subscribers of a view receive the same updates, at most twice a second', async () => {
+test('all browser tabs subscribed to a UI page receive the same updates, at most twice a second', async () => {
   const tabs = await Promise.all(Array.from({ length: 20 }, () => BrowserTab.open('overview')));
   // The view may change while the tabs are opening, so start comparing once all have the same
   // version.
@@ -79,7 +79,7 @@ test('all subscribers of a view receive the same updates, at most twice a second
   }
 });
 
-test('a conditional request for an unchanged view returns 304', async () => {
+test('a conditional request for unchanged UI page data returns 304', async () => {
   // The view may be refreshed, and change, between the two requests.
   await expect.poll(revalidate).toBe(304);
 });

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-test('a request for a view that is still being computed shares that result, however long it takes', async () => {
+test('a request for a UI view that is still being computed reuses the pending computation, however long it takes', async () => {
   const { service } = member.harness.member;
   const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
   let clockOffsetMs = 0;

@@ -108,7 +108,7 @@ test('the overview reports a service with no instances as broken until the servi
   await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
 
-test('the service view updates its since timestamp as soon as the service falls below its expected count', async () => {
+test('the service view resets the time of the last status change as soon as the service falls below its expected instance count', async () => {
   await register('few/a');
   const before = await fetchView('service', 'name=few');
   await send('PUT', 'services/few/settings', { fields: { expected: '2' } });
@@ -149,7 +149,7 @@ test('a warning caused by a drained instance links to the instance list, not to 
   await refreshUntil(harness, async () => expect(await findAlert()).toBeUndefined());
 });
 
-test('every view responds when the cluster has almost no data', async () => {
+test('every web UI view responds when the cluster has almost no data', async () => {
   const overview = await fetchView('overview');
   expect(overview).toMatchObject({
     issues: [],

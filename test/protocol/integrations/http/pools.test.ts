@@ -60,7 +60,7 @@ test('reuses a pool when only weight or tags change, and replaces it when port, 
   return pools.close();
 });
 
-test('a retired pool rejects new requests, and a new pool is opened for its instance', async () => {
+test('the connection pool of a draining instance rejects new requests, and requesting a pool for that instance again creates a new one', async () => {
   const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a'));
   pools.retainOnly([instance('a', { state: 'DRAINING' })]);

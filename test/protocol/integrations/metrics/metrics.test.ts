@@ -100,7 +100,7 @@ test('client metrics count requests by result, and count retries', async () => {
   );
 });
 
-test('client metrics count failed picks by error code', async () => {
+test('client metrics count failures to select an instance, by error code', async () => {
   const registry = new Registry();
   const discovery = await createView(['a'], { balancing: { limits: { maxRequests: 1 } } });
   using _ = instrument(discovery, { registry });
@@ -167,7 +167,7 @@ test('client metrics report ejections, circuit breakers and panic mode as gauges
   );
 });
 
-test("client metrics report the view's state, its age and the number of instances in each state", async () => {
+test('client metrics report whether the discovered instance list is live or stale, its age, and the number of instances in each state', async () => {
   const registry = new Registry();
   const discovery = await createView(['a', 'b']);
   using _ = instrument(discovery, { registry });
@@ -191,7 +191,7 @@ test("client metrics report the view's state, its age and the number of instance
     );
 });
 
-test('client metrics count a suspect instance as suspect, not as UP', async () => {
+test('client metrics count a timed-out instance that is still listed as suspect, not as UP', async () => {
   const registry = new Registry();
   const discovery = await createView(['a']);
   using _ = instrument(discovery, { registry });
@@ -206,7 +206,7 @@ test('client metrics count a suspect instance as suspect, not as UP', async () =
 });
 
 describe('a metrics registry', () => {
-  test('one registry holds several views of a client, labelled by service', async () => {
+  test('one metrics registry holds the metrics of several discovered services, labelled by service', async () => {
     const registry = new Registry();
     const [firstView, secondView] = [await createView(['a']), await createView(['a', 'b'])];
     using _ = instrument(firstView, { registry });
@@ -218,7 +218,7 @@ describe('a metrics registry', () => {
     expect(names).toHaveLength(METRIC_DEFINITIONS.length);
   });
 
-  test('a registry accepts one view per service and prefix, and another once the first is closed', async () => {
+  test('instrumenting a second Discovery with the same service and metric prefix throws until the first Discovery is closed', async () => {
     const registry = new Registry();
     const first = await createView(['a']);
     const second = client.discover(first.service);
@@ -235,7 +235,7 @@ describe('a metrics registry', () => {
     expect(await scrape(registry, third)).toContain('retries_total 0');
   });
 
-  test("disposing the instrumentation removes the view's metrics and listeners", async () => {
+  test('disposing the instrumentation removes the metrics and listeners of its Discovery', async () => {
     const registry = new Registry();
     const discovery = await createView(['a']);
     const listeners = countListeners(discovery);
@@ -250,7 +250,7 @@ describe('a metrics registry', () => {
     expect(await scrape(registry, discovery)).toContain('requests_total{result="ok"} 0');
   });
 
-  test('after a registry is cleared, instrumenting another view restores the metrics of earlier views', async () => {
+  test('after a metrics registry is cleared, instrumenting another Discovery restores the metrics of those instrumented earlier', async () => {
     const registry = new Registry();
     const [firstView, secondView] = [await createView(['a']), await createView(['a'])];
     using _ = instrument(firstView, { registry });

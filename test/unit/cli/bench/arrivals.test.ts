@@ -33,7 +33,7 @@ test('schedules requests at a fixed rate and loses none when the load generator 
   expect(virtualTime.nowMs() - startMs).toBeGreaterThanOrEqual(99);
 });
 
-test('starts no more requests after the signal is aborted', async () => {
+test('the load generator starts no more requests after its abort signal fires', async () => {
   const abortController = new AbortController();
   let startedCount = 0;
   const startRequest = (): void => {

@@ -44,7 +44,7 @@ describe('benchmark scenario parsing', () => {
   });
 });
 
-test('each operation occurs in its configured proportion over any range of requests', () => {
+test('the benchmark runs each operation in its configured proportion over any range of requests', () => {
   const mix = { get: 3, set: 1, crash: 0.1, boot: 0 };
   for (const startIndex of [0, 12_345, 1e6]) {
     const operations = Array.from({ length: 4_100 }, (_, i) => pickOperation(mix, startIndex + i));

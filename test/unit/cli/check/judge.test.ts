@@ -28,7 +28,7 @@ it.each([
   expect(runChecks(results)).toEqual(states);
 });
 
-it('the state changes to UP only after `rise` consecutive successes, and to DOWN only after `fall` consecutive failures', () => {
+it('a health-checked instance changes to UP only after the configured number of consecutive successes, and to DOWN likewise for failures', () => {
   const results = fc.array(fc.boolean(), { maxLength: 60 });
   const thresholds = fc.record({
     rise: fc.integer({ min: 1, max: 4 }),

@@ -14,7 +14,7 @@ function completeLine(line: string) {
   return { ...rest, values: candidates.map(({ value }) => value), before: prefix, word, endpoints };
 }
 
-it('completes command names with their descriptions and omits hidden commands', () => {
+it('shell completion offers command names with their descriptions, and omits hidden commands', () => {
   const { candidates } = resolveCompletion(program, ['']);
   const names = candidates.map(({ value }) => value);
   expect(names).toEqual(expect.arrayContaining(['dev', 'register', 'watch', 'completion']));

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { logInstanceEvents } from '../../../../src/cli/demo/demo.js';
 import type { Instance, InstanceEvent } from '../../../../src/client/index.js';
 
-test('logs exactly one join for a server that registered before the watch started', async () => {
+test('the demo logs exactly one join for a server that registered before its watch started', async () => {
   const instance = { service: 'web', id: 'red', address: '127.0.0.1', port: 80 } as Instance;
   const snapshot = { type: 'snapshot', instances: [instance], revision: 7, time: 0, resync: false };
   async function* events() {

@@ -101,7 +101,7 @@ function collectFindings(...args: Parameters<typeof clusterStatus>) {
   };
 }
 
-it('reports no findings for a healthy cluster and lists the checks that passed', () => {
+it('`rollcall doctor` reports no findings for a healthy cluster and lists the checks that passed', () => {
   const healthyCluster = clusterStatus(member('r3'));
   expect(runAllChecks(healthyCluster)).toEqual([]);
   expect(formatReport(healthyCluster, [], (text) => text)).toMatchInlineSnapshot(`
@@ -158,7 +158,7 @@ describe('doctor findings for a single member', () => {
   });
 });
 
-it('reports one finding, and no machine check as ok, when diagnostics are denied on all members', () => {
+it('`rollcall doctor` reports one finding, and passes no machine check, when all members deny it their diagnostics', () => {
   const deniedDiagnostics = { diagnostics: undefined, diagnosticsError: 'not permitted' };
   const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...deniedDiagnostics }));
   const cluster = { ...clusterStatus(members[2]!), members };
@@ -198,7 +198,7 @@ it('warns about a member that accepts unauthenticated peers when access control 
     ]);
 });
 
-it('reports an unreachable member as broken, with a warning about the quorum', () => {
+it('`rollcall doctor` reports an unreachable member as broken, and warns that one more failure stops writes', () => {
   const { lines, hints } = collectFindings(member('r3', {}, null));
   expect(lines).toMatchInlineSnapshot(`
     [
@@ -211,7 +211,7 @@ it('reports an unreachable member as broken, with a warning about the quorum', (
   );
 });
 
-it('reports a reachable member without diagnostics as a warning, and excludes it from the checks marked ok', () => {
+it('`rollcall doctor` warns about a reachable member that returns no diagnostics, and does not report its machine checks as passed', () => {
   const thirdMember = member('r3', {}, null);
   const reachableMember = { ...thirdMember, member: { ...thirdMember.member, role: 'follower' } };
   const { lines, hints } = collectFindings(reachableMember);
@@ -238,7 +238,7 @@ it('reports a reachable member without diagnostics as a warning, and excludes it
   `);
 });
 
-it('without quorum, reports only the lost quorum and unreachable members, and marks no skipped check as ok', () => {
+it('without a quorum, `rollcall doctor` reports only that and the unreachable members, and does not list skipped checks as passed', () => {
   const leaderlessMember = member('r1', {}, { leader: undefined, hasQuorum: false });
   const unreachableMembers = ['r2', 'r3'].map((name) => member(name, {}, null));
   const status = {
@@ -264,7 +264,7 @@ it('without quorum, reports only the lost quorum and unreachable members, and ma
   );
 });
 
-it('does not report clock skew that is within the measurement error caused by slow responses', () => {
+it('`rollcall doctor` does not report clock skew that is within the measurement error of slow responses', () => {
   const slowMember = (name: string) => ({
     ...member(name),
     clock: { aheadMs: 600, withinMs: 700 },
@@ -278,7 +278,7 @@ it('does not report clock skew that is within the measurement error caused by sl
   ).toEqual([]);
 });
 
-it('reports a service that is down as broken, and a degraded service as a warning', () => {
+it('`rollcall doctor` reports a service that is down as broken, and a degraded service as a warning', () => {
   const serviceSummary = (service: string, up: number) =>
     makeServiceSummary({ service, expected: 10, up });
   const { lines } = collectFindings(member('r3'), {
@@ -292,7 +292,7 @@ it('reports a service that is down as broken, and a degraded service as a warnin
   `);
 });
 
-it('warns about a service with suspect instances and suggests how to deregister them', () => {
+it('`rollcall doctor` warns about a service with timed-out (suspect) instances, and suggests how to deregister them', () => {
   const web = makeServiceSummary({ service: 'web', expected: 0, up: 6, suspect: 4 });
   const { lines, hints } = collectFindings(member('r3'), { unhealthy: [web] });
   expect(lines).toMatchInlineSnapshot(`

@@ -53,7 +53,7 @@ const past = (...members: MemberEvents[]) =>
   mergeEvents({ members, auditEntries: [], since: NOW - 60_000 });
 
 describe('merging the events of several members', () => {
-  it('a bulk change seen by several members is reported once, from the member that saw all of it', () => {
+  it('a mass loss of instances that several members report appears once in the events, with the most complete count', () => {
     const partialEvent = { ...BULK_LOSS, time: NOW + 5_000, count: 80, sample: 80 };
     expect(
       past(
@@ -64,7 +64,7 @@ describe('merging the events of several members', () => {
     ).toEqual([BULK_LOSS]);
   });
 
-  it('two bulk changes that one member saw separately stay separate after merging', () => {
+  it("two mass losses of instances a minute apart stay separate when the members' events are merged", () => {
     const laterEvent = { ...BULK_LOSS, time: NOW + 60_000, until: NOW + 61_000 };
     expect(
       past(
@@ -98,7 +98,7 @@ describe('merging the events of several members', () => {
     expect(past(restartedMember)).toContainEqual(observedAtStart);
   });
 
-  it('takes the leaderless duration from the member that was not paused', () => {
+  it('the events show the time without a leader as seen by a member that kept running, not by one that was paused', () => {
     const runningMember = memberEvents(
       'r3',
       0,
@@ -115,7 +115,7 @@ describe('merging the events of several members', () => {
     `);
   });
 
-  it('reports a leader that resumes in the same term after a pause', () => {
+  it('the events show a paused leader that resumes in the same term as a separate leader event', () => {
     const since = NOW - 50_000;
     const elected = leaderEvent('r2', 2, since + 400, 300);
     const reconnected = leaderEvent('r2', 2, NOW, 23_000);
@@ -138,7 +138,7 @@ describe('merging the events of several members', () => {
     `);
   });
 
-  it('does not report a leader as resumed when another member starts', () => {
+  it("a restarted member that rediscovers the current leader adds no leader event to the cluster's events", () => {
     const elected = leaderEvent('r2', 2, NOW - 30_000, 300);
     const restartedMember = memberEvents('r3', NOW - 1_000, leaderEvent('r2', 2, NOW, 17));
     for (const since of [0, NOW - 31_000]) {
@@ -212,13 +212,13 @@ describe('merging warnings from member logs', () => {
 });
 
 describe('event descriptions', () => {
-  it('the description of a bulk change starts with the attributes that its instances share', () => {
+  it('an event for many lost instances is described first by what they have in common, such as their zone', () => {
     expect(describeEvent(BULK_LOSS)).toMatchInlineSnapshot(
       `"200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
-  it('a bulk loss says "all of" an attribute when no instance with that attribute remains registered', async () => {
+  it('an event for many lost instances says "all of zone b" when no instance in that zone is still registered', async () => {
     const commonAttributes = [
       ...BULK_LOSS.commonAttributes,
       { name: 'version', value: '4', count: 200 } as const,
@@ -250,7 +250,7 @@ describe('event descriptions', () => {
     expect(queriedServices).toEqual(['web', 'api']);
   });
 
-  it('a bulk loss is shown without remaining-instance counts if the caller may not read its services', async () => {
+  it('an event for many lost instances omits how many stayed registered if the user may not read the affected services', async () => {
     const instances = async (service: string) => {
       if (service === 'api') throw new Error('denied');
       return [];
@@ -258,7 +258,7 @@ describe('event descriptions', () => {
     expect(await annotateSurvivors(instances, [BULK_LOSS])).toEqual([BULK_LOSS]);
   });
 
-  it('remaining instances are not looked up when a bulk loss does not list all its services', async () => {
+  it('the CLI does not count the surviving instances when an event for many lost instances does not name all affected services', async () => {
     const incompleteEvent = { ...BULK_LOSS, sample: 300, count: 300 };
     expect(await annotateSurvivors(undefined as never, [incompleteEvent])).toEqual([
       incompleteEvent,
@@ -280,7 +280,7 @@ describe('event descriptions', () => {
     expect(describeEvent(singleLoss)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
   });
 
-  it('a bulk change rebuilt from partial records is described as "at least" its count', () => {
+  it('an event for many lost instances says "at least 200 instances" when its count is based on incomplete records', () => {
     expect(describeEvent({ ...BULK_LOSS, isPartial: true })).toMatchInlineSnapshot(
       `"at least 200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );

@@ -276,7 +276,7 @@ test('reports all invalid member settings at once', () => {
   ).toHaveLength(4);
 });
 
-test('splitAddress splits at the last colon and accepts IPv6 only in brackets', () => {
+test('a member address is parsed as HOST:PORT, and an IPv6 host is accepted only in brackets', () => {
   expect(splitAddress('[::1]:80')).toEqual({ host: '::1', port: 80 });
   expect(splitAddress('a.example:80')).toEqual({ host: 'a.example', port: 80 });
   for (const invalidAddress of ['::1:80', 'a', 'a:', ':80', 'a:b:80', '[a]:80', 'a:-1', 'a b:80']) {

@@ -39,7 +39,7 @@ test('instances that are missing after a reconnect to the source registry get ti
   expect(listIds(expected)).toBe('a,c');
 });
 
-test('a mirror delays the removal of most instances at once, but removes a small share immediately', () => {
+test('a mirror waits before removing instances when most vanish from the source registry together, but removes a few immediately', () => {
   const expected = new DesiredInstances(numberedSpecs(100));
   expected.replace(numberedSpecs(75), { ...NO_GRACE, nowMs: 0 });
   expect(expected.specs.size).toBe(75);

@@ -18,7 +18,7 @@ it.each([
   [undefined, '--address'],
   ['8080', '--address'],
   ['outside.example:8080', '--advertise'],
-])('names the flag that supplied the address when --advertise is %s', (advertise, flag) => {
+])("`register --dry-run` names the flag that supplied the instance's address when --advertise is %s", (advertise, flag) => {
   expect(getAddressFlag({ options: { advertise } })).toBe(flag);
 });
 
@@ -43,7 +43,7 @@ describe('dry run of a registration', () => {
     );
   });
 
-  it('a dry run reports that the instance would be DRAINING under a drain override', () => {
+  it('a registration dry run reports that the instance would be DRAINING if an operator has drained its ID', () => {
     const overrideFields = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
     const response = {
       takesOver: false,

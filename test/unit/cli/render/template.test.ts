@@ -83,7 +83,7 @@ describe('server lists for templates', () => {
     expect(getServerPorts([])).toEqual([]);
   });
 
-  it('a template marks a server as suspect unless a healthy instance shares its port', () => {
+  it('a template marks a timed-out server as suspect, unless a healthy instance has the same address and port', () => {
     const text = '{{#service web}}{{port}}{{#suspect}}?{{/suspect}} {{/service web}}';
     const web = [
       instanceOnPort(1, { suspect: true }),
@@ -101,7 +101,7 @@ describe('server lists for templates', () => {
     ).toEqual([4, 5]);
   });
 
-  it('template weights preserve a traffic split even if a raw node write has a huge weight', () => {
+  it("weights in a rendered template keep the traffic split's percentages even if one instance has a huge, unvalidated weight", () => {
     const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
     const split = { tag: 'version', value: '8', weight: 50, seed: 's' };
     const servers = toTemplateServers(

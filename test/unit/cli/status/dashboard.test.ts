@@ -68,7 +68,7 @@ test('the dashboard shows caller counts as unknown, not as zero, when they are u
   );
 });
 
-test('the most recent events fill the remaining rows of the terminal', () => {
+test('`rollcall status --watch` fills the remaining rows of the terminal with the most recent events', () => {
   const events = Array.from({ length: 50 }, (_, i) => {
     return { type: 'start', time: NOW, member: `r${i}` } as const;
   });

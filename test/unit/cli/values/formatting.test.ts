@@ -68,7 +68,7 @@ describe('times', () => {
     expect(describeAgo(NOW + 5_000, NOW)).toMatchInlineSnapshot(`"0ms ago (14:05:36)"`);
   });
 
-  it('an override is shown with its expiry time, or as lasting until `rollcall undrain`', () => {
+  it('a drain or block is shown with its expiry time, or as lasting until `rollcall undrain`', () => {
     expect(describeUntil(0, NOW)).toMatchInlineSnapshot(`"until \`rollcall undrain\`"`);
     expect(describeUntil(NOW + 600_000, NOW)).toMatchInlineSnapshot(`"until 14:15:31 (10m)"`);
   });

@@ -92,7 +92,7 @@ describe('other argument parsers', () => {
     expect(names.map(({ id }) => id)).toEqual(['a', 'b']);
   });
 
-  it('an override duration is a positive duration or "forever"', () => {
+  it('the duration of a drain or block must be positive or "forever"', () => {
     expect(parseDurationOrForever('10m')).toBe(600_000);
     expect(parseDurationOrForever('10')).toBe(10_000);
     expect(parseDurationOrForever('forever')).toBe('forever');

@@ -106,7 +106,7 @@ it('emits the initial list, then each change with the resulting list in registra
   ]);
 });
 
-it('emits no change for stale and live events', async () => {
+it('watch hooks are not triggered when the watch merely becomes stale or up to date again', async () => {
   const stale: InstanceEvent = {
     type: 'stale',
     time: EVENT_TIME,
@@ -119,14 +119,14 @@ it('emits no change for stale and live events', async () => {
   ]);
 });
 
-it('after a resync, emits only the new list and not the individual differences', async () => {
+it('after missed events, watch hooks get only the new instance list and not the individual differences', async () => {
   const a = makeInstance('a', 1);
   const events = [snapshot(5, [a]), leave(9, a, true), join(8, 'b', true), snapshot(9, [], true)];
   const read = { instances: [makeInstance('b', 8)], revision: 9 };
   expect(await collectChanges(events, [read])).toEqual(['snapshot 5 [a]', 'snapshot 9 [b]']);
 });
 
-it('emits an empty list without a confirming read when a leave event removes the last instance', async () => {
+it('watch hooks get an empty instance list at once when the last instance deregisters, without an extra read', async () => {
   const a = makeInstance('a', 1);
   expect(await collectChanges([snapshot(5, [a]), leave(6, a)])).toEqual([
     'snapshot 5 [a]',
@@ -134,20 +134,20 @@ it('emits an empty list without a confirming read when a leave event removes the
   ]);
 });
 
-it('emits an empty snapshot only after a linearizable read has confirmed it', async () => {
+it('watch hooks get an initially empty instance list only after a linearizable read has confirmed it', async () => {
   const noQuorumError = new RollcallError('NO_QUORUM', 'nobody leads');
   const reads = [noQuorumError, { instances: [], revision: 7 }];
   expect(await collectChanges([snapshot(5, [])], reads)).toEqual(['snapshot 7 []']);
 });
 
-it('uses the confirming read when a lagging member reports an empty list, and emits no change twice', async () => {
+it('when a lagging member reports no instances, watch hooks get the list from a linearizable read, and no change twice', async () => {
   const a = makeInstance('a', 4);
   const events = [snapshot(3, []), join(4, 'a'), join(6, 'b')];
   const reads = [{ instances: [a], revision: 5 }];
   expect(await collectChanges(events, reads)).toEqual(['snapshot 5 [a]', 'join 6 [a,b]']);
 });
 
-it('ignores a confirming read whose revision is older than the snapshot', async () => {
+it('the read that confirms an empty instance list is repeated if its revision is older than that of the watch', async () => {
   const a = makeInstance('a', 4);
   const reads = [
     { instances: [], revision: 3 },
@@ -156,12 +156,12 @@ it('ignores a confirming read whose revision is older than the snapshot', async 
   expect(await collectChanges([snapshot(5, [])], reads)).toEqual(['snapshot 6 [a]']);
 });
 
-it('fails with DENIED when the confirming read is not permitted', async () => {
+it('a watch hook fails with DENIED when the client may not make the read that confirms an empty instance list', async () => {
   const denied = new RollcallError('DENIED', 'not for you');
   await expect(collectChanges([snapshot(5, [])], [denied])).rejects.toThrow(errorWith('DENIED'));
 });
 
-it('emits a snapshot from a different cluster epoch even if its revision is lower', async () => {
+it('watch hooks get the instance list of a restored or replaced cluster even if its revision is lower', async () => {
   const oldClusterSnapshot = {
     ...snapshot(90, [makeInstance('a', 3)]),
     clusterEpoch: 'c1.1',
@@ -176,7 +176,7 @@ it('emits a snapshot from a different cluster epoch even if its revision is lowe
   );
 });
 
-it('after a cluster epoch change, gives servers time to re-register before trusting an empty list', async () => {
+it('after the cluster is restored or replaced, watch hooks wait for servers to register again before trusting an empty list', async () => {
   const oldClusterSnapshot = {
     ...snapshot(90, [makeInstance('a', 3)]),
     clusterEpoch: 'c1.1',

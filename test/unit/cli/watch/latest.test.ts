@@ -37,7 +37,7 @@ class ManualSource implements AsyncIterable<number> {
 
 const yieldToEventLoop = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it('latestOf yields each value separately when the consumer keeps up', async () => {
+it('a coalescing stream yields each value separately when the consumer keeps up', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -46,7 +46,7 @@ it('latestOf yields each value separately when the consumer keeps up', async () 
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 2, isMerged: false });
 });
 
-it('latestOf coalesces the values that arrive while the consumer is busy into the newest one', async () => {
+it('a coalescing stream yields only the newest of the values that arrive while the consumer is busy', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -58,7 +58,7 @@ it('latestOf coalesces the values that arrive while the consumer is busy into th
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 5, isMerged: false });
 });
 
-it('latestOf debounces every value except the first', async () => {
+it('a coalescing stream debounces every value except the first', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 40);
   source.push(1);
@@ -71,7 +71,7 @@ it('latestOf debounces every value except the first', async () => {
   expect((await advanceUntilSettled(next)).value).toEqual({ value: 5, isMerged: true });
 });
 
-it('latestOf caps the debounce delay when values arrive continuously', async () => {
+it('a coalescing stream limits the debounce delay when values arrive continuously', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 20);
   source.push(0);
@@ -82,7 +82,7 @@ it('latestOf caps the debounce delay when values arrive continuously', async () 
   expect((value as LatestValue<number>).value).toBeGreaterThan(1);
 });
 
-it('latestOf yields its pending value when the source ends, and then ends', async () => {
+it('a coalescing stream yields its pending value when its source ends, and then ends', async () => {
   const source = new ManualSource();
   source.push(1, 2, undefined);
   const updates: LatestValue<number>[] = [];
@@ -93,7 +93,7 @@ it('latestOf yields its pending value when the source ends, and then ends', asyn
   expect(updates.at(-1)?.value).toBe(2);
 });
 
-it('latestOf rejects when its source throws', async () => {
+it('a coalescing stream rejects when its source throws', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -102,7 +102,7 @@ it('latestOf rejects when its source throws', async () => {
   await expect(advanceUntilSettled(latest.next())).rejects.toThrow('gone');
 });
 
-it('latestOf skips an incomplete state when a complete one follows immediately', async () => {
+it('a coalescing stream holds back a partly applied change, and yields only the completed state', async () => {
   const source = new ManualSource();
   const latest = coalesceLatest([source], 0, (value) => value % 10 === 0);
   source.push(8, 9, 10);

@@ -70,7 +70,7 @@ it('omits ROLLCALL_INSTANCES when it is too large for an environment variable', 
   expect(toEnvVariables(notice).ROLLCALL_INSTANCES).toBeUndefined();
 });
 
-it('the URL list has only UP instances and omits URLs that contain whitespace or control characters', () => {
+it('the URLs passed to a watch hook are those of UP instances, without any that contain whitespace or control characters', () => {
   const urls = getEndpointUrls([
     BLUE,
     GREEN,
@@ -81,12 +81,12 @@ it('the URL list has only UP instances and omits URLs that contain whitespace or
   expect(urls).toEqual(['http://10.0.0.1:80']);
 });
 
-it('the URL list contains a URL shared by several instances only once', () => {
+it('a URL shared by several instances is passed to a watch hook only once', () => {
   const worker = instance({ url: 'http://10.0.0.1:80' });
   expect(getEndpointUrls([worker, worker, BLUE])).toEqual(['http://10.0.0.1:80']);
 });
 
-it('the URL list omits instances with weight 0 and versions that a traffic split keeps idle', () => {
+it('the URLs passed to a watch hook omit instances with weight 0 and versions that get no traffic under a split', () => {
   const zeroWeightInstance = instance({ id: 'zero', port: 2, weight: 0 });
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 0, seed: 's' };

@@ -9,7 +9,7 @@ async function* stream(revisions: readonly number[], failure?: Error) {
 }
 
 describe('mergeByRevision', () => {
-  it('yields the elements of both streams in revision order to a slow reader', async () => {
+  it('merging two watch streams gives a slow reader their events in revision order', async () => {
     const seen: number[] = [];
     for await (const { event } of mergeByRevision(stream([1, 2, 5]), stream([3, 4, 6]))) {
       if (seen.push(event.revision) === 6) break;
@@ -18,7 +18,7 @@ describe('mergeByRevision', () => {
     expect(seen).toEqual([1, 2, 3, 4, 5, 6]);
   });
 
-  it('rejects when one stream fails while the other is idle', async () => {
+  it('merging two watch streams rejects when one fails while the other is idle', async () => {
     const failure = new Error('denied');
     await expect(mergeByRevision(stream([]), stream([], failure)).next()).rejects.toBe(failure);
   });

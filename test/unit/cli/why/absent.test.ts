@@ -8,7 +8,7 @@ import { departure, NOW } from './departures.js';
 
 const withRegistered = (...ids: string[]) => ({ service: 'web', registeredIds: new Set(ids) });
 
-test('lists each instance that left and has not returned once, most recent first', () => {
+test('`rollcall why SERVICE` lists each instance that left and has not returned only once, most recent first', () => {
   const departures = [
     departure({ id: 'a', time: NOW - 90_000 }),
     departure({ id: 'b', time: NOW - 80_000 }),

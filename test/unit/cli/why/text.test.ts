@@ -80,7 +80,7 @@ describe('an instance that left', () => {
     },
   );
 
-  it('each departure reason has a distinct explanation and hint', () => {
+  it('`rollcall why` gives a distinct explanation and hint for each way in which an instance can leave', () => {
     const reasons = [
       'closed',
       'disconnected',
@@ -142,7 +142,7 @@ describe('an instance that left', () => {
     );
   });
 
-  it('an instance whose ID was taken over is shown as replaced, with its position in the order kept', () => {
+  it('`rollcall why` says that an instance whose ID another server took over was replaced, and that the ID kept its place in the registration order', () => {
     const current = registeredSince(NOW - 500_000, 4000);
     const lastDeparture = departure({ reason: 'replaced', actor: '10.0.0.6:8080' });
     const lines = describeWhy(makeWhyInput({ departures: [lastDeparture], current }), NOW);
@@ -156,7 +156,7 @@ describe('an instance that left', () => {
     `);
   });
 
-  it('three departures within an hour are reported as flapping, not counting replacements', () => {
+  it('`rollcall why` reports an instance that left three times within an hour as flapping, not counting takeovers of its ID', () => {
     const times = [3_000_000, 200_000, 100_000].map((ageMs) => NOW - ageMs);
     const reasons = ['expired', 'disconnected', 'expired'] as const;
     const departures = times.map((time, i) => departure({ time, reason: reasons[i]! }));
@@ -227,7 +227,7 @@ describe('a server whose token was revoked or replaced', () => {
     },
   );
 
-  it('a departure is not attributed to tokens that were only created, or were revoked before it registered or after it left', () => {
+  it('`rollcall why` does not blame a token that was only created, or was revoked before the instance registered or after it left', () => {
     expect(findLostTokens([entry('token shop', 5_000), tokenCreated], lastDeparture)).toEqual([]);
     const recreatedToken = [
       entry('token web', 5_000),
@@ -245,7 +245,7 @@ describe('a server whose token was revoked or replaced', () => {
 });
 
 describe('operator overrides', () => {
-  it('a block override is shown with its actor, reason, expiry and the command that removes it', () => {
+  it('`rollcall why` shows who blocked an instance, why and until when, and the command that lifts the block', () => {
     const blockOverride = override({ action: 'deregister' });
     const lines = describeWhy(
       makeWhyInput({ override: blockOverride, departures: [departure()] }),
@@ -256,7 +256,7 @@ describe('operator overrides', () => {
     );
   });
 
-  it('a drain override is shown in the state of the instance', () => {
+  it('`rollcall why` shows an instance that an operator drained as DRAINING, along with its self-reported state', () => {
     const current = registeredSince(NOW - 191_000, 5320);
     const lines = describeWhy(makeWhyInput({ override: override({ until: 0 }), current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
@@ -266,7 +266,7 @@ describe('operator overrides', () => {
   });
 });
 
-it('for an instance that never left, shows how far back the departure history reaches', () => {
+it('for an instance that never left, `rollcall why` shows how far back the record of deregistrations goes', () => {
   const current = registeredSince(NOW - 1_000, 5320);
   const record = { departures: 12, oldestTime: NOW - 7_200_000, ids: [] };
   const lines = describeWhy(makeWhyInput({ current, record }), NOW);
@@ -275,7 +275,7 @@ it('for an instance that never left, shows how far back the departure history re
   );
 });
 
-describe('an instance lost in a bulk change, without its own departure record', () => {
+describe('an instance that was lost together with many others, and has no individual record', () => {
   const bulkChange: BulkChangeEvent = {
     type: 'lost',
     time: NOW - 200_000,
@@ -292,7 +292,7 @@ describe('an instance lost in a bulk change, without its own departure record', 
     ],
   };
 
-  it('shows when and why an instance was lost in a bulk change, and with how many others', () => {
+  it('`rollcall why` shows when and why an instance was lost in a mass failure, and with how many others', () => {
     const lines = describeWhy(makeWhyInput({ bulkChange }), NOW);
     expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
       [
@@ -303,7 +303,7 @@ describe('an instance lost in a bulk change, without its own departure record', 
     `);
   });
 
-  it('is the latest and most complete one that any member reports', () => {
+  it("`rollcall why` uses the latest and most complete of the members' reports of a mass failure", () => {
     const earlier = { ...bulkChange, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
     const partialEvent = { ...bulkChange, count: 80 };
     const responses = [[partialEvent], [bulkChange], [earlier], []].map((events, i) => {

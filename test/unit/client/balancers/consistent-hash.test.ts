@@ -48,7 +48,7 @@ describe.each([
   });
 
   test.each([3, 5, 10, 40])(
-    'remaps only the keys of the removed instance when one of %i leaves',
+    'consistent hashing remaps only the keys of the removed instance when one of %i instances leaves',
     (count) => {
       const picks = equalWeightPicks(count);
       const [before, after] = [mapKeysToOwners(picks), mapKeysToOwners(picks.toSpliced(1, 1))];
@@ -60,7 +60,7 @@ describe.each([
   );
 
   test.each([2, 5, 10, 40])(
-    'remaps keys only to the new instance when one is added to %i',
+    'consistent hashing remaps keys only to the new instance when one is added to %i instances',
     (count) => {
       const lists = new PickLists();
       const before = mapKeysToOwners(lists.withEqualWeights(count));
@@ -145,7 +145,7 @@ describe.each([
     }
   });
 
-  test('never exceeds the load bound of an instance while others have capacity', () => {
+  test('consistent hashing with bounded load never overloads an instance while others have capacity', () => {
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
       const picks = new PickLists().fromEntries(weights.map((weight, i) => [`i${i}`, weight]));
@@ -169,7 +169,7 @@ describe.each([
     fc.assert(property, { numRuns: 60 });
   });
 
-  test('enforces the load bound with 1000 instances, although in-flight requests are not recounted on every pick', () => {
+  test('consistent hashing keeps every instance within its load bound when 3000 requests for one key go to 1000 instances', () => {
     const picks = equalWeightPicks(1_000);
     const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
     for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
@@ -177,7 +177,7 @@ describe.each([
     expect(maxActive).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
   });
 
-  test('routes a key back to its owner once that instance is below its load bound again', () => {
+  test('consistent hashing routes a key back to its usual instance once that instance is below its load bound again', () => {
     const picks = equalWeightPicks(4);
     const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
     const owner = picker.pick({ key: 'k' })!;
@@ -187,7 +187,7 @@ describe.each([
     expect(picker.pick({ key: 'k' })).toBe(owner);
   });
 
-  test('picks the owner of the key when all instances are full or the load bound is invalid', () => {
+  test("consistent hashing picks a key's usual instance when all instances are full or the load bound is invalid", () => {
     const picks = weightedPicks({ a: 100, b: 100 });
     const owner = create(policyOptions()).createPicker(picks).pick({ key: 'k' })!;
     for (const { load } of picks) load.active = 5;

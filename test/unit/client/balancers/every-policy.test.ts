@@ -128,7 +128,7 @@ describe.each(names)('%s', (name) => {
     expect(pickedIds.size / 20_000 / expectedCoverage).toBeGreaterThan(0.95);
   });
 
-  test('starves none of ten equally weighted instances', () => {
+  test('the balancer sends requests to every one of ten equally weighted instances', () => {
     const counts = countPicks(createPicker(name, equalWeightPicks(10)), 1_000);
     expect(counts.size).toBe(10);
     expect(Math.min(...counts.values())).toBeGreaterThan(50);

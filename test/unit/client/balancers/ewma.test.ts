@@ -34,7 +34,7 @@ describe('peak EWMA of latency', () => {
     expect(ewmaWithSamples([0, 100]).valueAt(10_000)).toBeCloseTo(100 / Math.E ** 2);
   });
 
-  test('a sample counts as a peak if it exceeds the decayed EWMA, even if it is below the original value', () => {
+  test('the latency EWMA jumps to a sample that exceeds its decayed value, even if the sample is below the earlier peak', () => {
     expect(ewmaWithSamples([0, 100], [20_000, 20]).valueAt(20_000)).toBe(20);
   });
 

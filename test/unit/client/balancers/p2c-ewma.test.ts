@@ -184,7 +184,7 @@ describe('p2c-ewma', () => {
     },
   );
 
-  test('p2c-ewma forces a pick of an instance unused for one second, at most once per 200 picks', () => {
+  test('p2c-ewma sends a probe request to an instance unused for one second, at most once per 200 picks', () => {
     const picks = weightedPicks({ quick: 100, slow: 100 });
     recordLatency(picks.slice(0, 1), 1);
     recordLatency(picks.slice(1), 1e6);
@@ -205,7 +205,7 @@ describe('p2c-ewma', () => {
     expect(infrequentPicks.filter((id) => id === 'slow')).toHaveLength(4);
   });
 
-  test('p2c-ewma never forces a pick of an instance that has a request in flight, since it may be hung', () => {
+  test('p2c-ewma sends no probe request to an instance that has a request in flight, since that instance may be hung', () => {
     const picks = recordLatency(weightedPicks({ quick: 100, hangs: 100 }), 1);
     picks[1]!.load.active = 1;
     const picker = createEwmaPolicy().createPicker(picks);

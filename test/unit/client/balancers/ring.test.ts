@@ -87,7 +87,7 @@ describe('hash ring', () => {
     expect(areSame(updatedRing.owners, rebuiltRing.owners)).toBe(true);
   });
 
-  test('removing one of 300 instances remaps at most about twice its share of keys when ring points are limited', () => {
+  test("removing one of 300 instances from a size-limited hash ring remaps at most about twice that instance's share of the keys", () => {
     const picks = equalWeightPicks(300);
     const [before, after] = [buildRing(picks), buildRing(picks.slice(1))];
     let movedCount = 0;

@@ -59,7 +59,7 @@ describe('round robin', () => {
     expect(pickIds(policy.createPicker(lists.fromWeights({ x: 1, y: 1 })), 2).join('')).toBe('xy');
   });
 
-  test('round robin picks every remaining instance between two picks of another, across any list changes', () => {
+  test('round robin picks no instance twice before it has picked all the others, even while the instance list changes', () => {
     const changes = fc.array(fc.tuple(fc.subarray(ids, { minLength: 1 }), fc.nat(5)));
     const property = fc.property(changes, (sequence) => {
       const lists = new PickLists();

@@ -157,7 +157,7 @@ describe('replacing unusable instances in a subset', () => {
   const list = makeCandidates(100);
   const subsetIds = getSelectedIds(list, { subset: 3 });
 
-  test('an ejected endpoint in a subset is replaced by the next one', () => {
+  test("an instance that is ejected for errors is replaced by another in the client's subset of instances", () => {
     const selectedIds = getSelectedIds(markUnusable(list, [subsetIds[1]!]), { subset: 3 });
     expect(selectedIds).toHaveLength(3);
     expect(subsetIds.filter((id) => selectedIds.includes(id))).toEqual([
@@ -166,7 +166,7 @@ describe('replacing unusable instances in a subset', () => {
     ]);
   });
 
-  test('a suspect instance stays in the subset', () => {
+  test("an instance that has timed out but is still listed stays in the client's subset of instances", () => {
     expect(
       getSelectedIds(
         makeCandidates(100, (i) => (`i${i}` === subsetIds[1] ? { suspect: true } : {})),
@@ -175,7 +175,7 @@ describe('replacing unusable instances in a subset', () => {
     ).toEqual(subsetIds);
   });
 
-  test('a half-open instance is called in addition to a full subset', () => {
+  test("an instance with a half-open circuit breaker is called in addition to the client's full subset of healthy instances", () => {
     const withHalfOpen = list.map((candidate) =>
       candidate.instance.id === subsetIds[1] ? { ...candidate, isHalfOpen: true } : candidate,
     );
@@ -184,7 +184,7 @@ describe('replacing unusable instances in a subset', () => {
     expect(selectedIds).toEqual(expect.arrayContaining(subsetIds));
   });
 
-  test('a subset of one replaces its unusable instance and keeps spare instances for retries', () => {
+  test('a client limited to one instance replaces it when it becomes unusable, and keeps spare instances for retries', () => {
     const [first] = getSelectedIds(list, { subset: 1 });
     const [second, ...remainingIds] = getSelectedIds(markUnusable(list, [first!]), { subset: 1 });
     expect(remainingIds).toEqual([]);
@@ -213,7 +213,7 @@ describe('subsetting when every instance fails', () => {
     },
   );
 
-  test('a caller does not enter panic mode while half of the instances it has tried are healthy', () => {
+  test('a client does not fall back to unhealthy instances (panic mode) while half of the instances it has tried are healthy', () => {
     const list = makeCandidates(1_000);
     const withSubsetUnhealthy = markUnusable(list, getSelectedIds(list));
     expect(layered(withSubsetUnhealthy)).toMatchObject({
@@ -240,7 +240,7 @@ describe('subsetting with zones', () => {
     expect(failed.endpoints).toEqual(fallbacks);
   });
 
-  test('the failure of a large zone triggers panic mode instead of overloading a small zone', () => {
+  test('when a large zone fails, the client keeps calling its unhealthy instances (panic mode) instead of overloading a small zone', () => {
     const lopsided = makeCandidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
     const ids = lopsided.slice(0, 270).map(({ instance: { id } }) => id);
     expect(layered(markUnusable(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
@@ -253,7 +253,7 @@ describe('subsetting with zones', () => {
   });
 });
 
-test('each failover tier gets its own subset', () => {
+test('a client picks a separate subset of instances for each failover group, such as primaries and replicas', () => {
   const role = (i: number) => ({ tags: { role: i % 2 === 0 ? 'primary' : 'replica' } });
   const list = makeCandidates(100, role);
   const failover = ['primary', 'replica'];
@@ -265,7 +265,7 @@ test('each failover tier gets its own subset', () => {
   expect(getSelectedIds(list, { failover: 'oldest' })).toEqual(['i0']);
 });
 
-test('half-open instances of a higher failover tier are called in addition to the subset of the active tier', () => {
+test("primaries with half-open circuit breakers get probe calls in addition to the client's subset of replicas", () => {
   const list = makeCandidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
   const withHalfOpen = list.map((candidate, i) =>
     i < 3 ? { ...candidate, isHalfOpen: true } : candidate,
@@ -278,7 +278,7 @@ test('half-open instances of a higher failover tier are called in addition to th
   expect(inUse).toEqual([...endpoints, ...fallbacks]);
 });
 
-test('retries stay within the subset while any of its instances is healthy', () => {
+test("retries stay within the client's subset of instances while any of them is healthy", () => {
   const list = makeCandidates(100);
   const subsetIds = getSelectedIds(list, { subset: 3 });
   const withHalfOpen = list.map((candidate) =>

@@ -33,7 +33,7 @@ describe('circuit breakers in the health tracker', () => {
     expect(health.nextDueMs()).toBe(Infinity);
   });
 
-  test('an open breaker admits a last-resort call and ignores its result', () => {
+  test('an open instance breaker allows a call when no other instance is usable, and ignores its result', () => {
     const { health } = createHealthTracker(rateBasedOptions, makeInstances(10));
     for (let i = 0; i < 10; i++) recordCall(health, 'i1', { atMs: 0 });
     recordFailures(health, 'i0', { atMs: 0, times: 4 });
@@ -43,7 +43,7 @@ describe('circuit breakers in the health tracker', () => {
     expect(health.getState('i0', 3_000).breaker).toBe('HALF_OPEN');
   });
 
-  test('a half-open breaker admits last-resort calls beyond its probe limit and counts their results', () => {
+  test('a half-open breaker exceeds its limit of trial calls when no other instance is usable, and counts those results', () => {
     const { health } = createHealthTracker(rateBasedOptions, makeInstances(10));
     for (let i = 0; i < 10; i++) recordCall(health, 'i1', { atMs: 0 });
     recordFailures(health, 'i0', { atMs: 0, times: 4 });
@@ -58,7 +58,7 @@ describe('circuit breakers in the health tracker', () => {
     expect(health.getState('i0', 2_700).breaker).toBe('OPEN');
   });
 
-  test('an open service-wide breaker rejects even last-resort calls', () => {
+  test('an open service-wide breaker rejects calls even when no other instance is usable', () => {
     const { health } = createHealthTracker(options, makeInstances(3));
     recordFailures(health, 'i0', { atMs: 0, times: 1 });
     expect(health.begin('i1', 0, 1_000, true)).toBe('open');

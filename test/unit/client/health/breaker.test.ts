@@ -161,7 +161,7 @@ describe('a half-open breaker', () => {
     expect(target.begin(nowMs + 5)).toBe(true);
   });
 
-  test('a half-open breaker frees the slot of a probe that never ends after openMs', () => {
+  test('a half-open breaker allows another trial call once a pending one has run for openMs', () => {
     const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     target.begin(nowMs);
     expect(target.begin(nowMs + 4_999)).toBe(false);

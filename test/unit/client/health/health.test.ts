@@ -100,7 +100,7 @@ describe('an ejected instance', () => {
     expect(health.isUsable('i0')).toBe(true);
   });
 
-  test('the periodic sweep ejects an instance with an outlying success rate', () => {
+  test("the periodic outlier check ejects an instance whose success rate is far below the others'", () => {
     const { health, healthChanges } = createHealthTracker(
       { ejection: EJECTION_OPTIONS },
       makeInstances(10),
@@ -119,7 +119,7 @@ describe('an ejected instance', () => {
   });
 });
 
-test('readmissions that are due in quick succession are batched into one timer', () => {
+test('ejected instances that are due back within milliseconds of each other are readmitted by one timer', () => {
   const { health } = createHealthTracker(
     { ejection: { ...EJECTION_OPTIONS, deviations: 0 } },
     makeInstances(30),
@@ -144,7 +144,7 @@ describe('health state across list changes', () => {
     expect([health.isUsable('i0'), health.getState('i0', 2).ejectedForMs]).toEqual([true, 0]);
   });
 
-  test('a removed instance produces no more health events and frees its ejection slot', () => {
+  test('a removed instance produces no more health events and no longer counts toward the ejection limit', () => {
     const list = makeInstances(10);
     const { health, getChangeTypes } = createHealthTracker(
       { ejection: { ...EJECTION_OPTIONS, deviations: 0 } },
@@ -265,7 +265,7 @@ describe('reconfiguring the health tracker', () => {
 });
 
 describe('health tracker overhead and edge cases', () => {
-  test('a health tracker with only successful calls needs no timer and keeps its version', () => {
+  test('a health tracker that sees only successful calls schedules no timer and reports no change', () => {
     const list = makeInstances(10);
     const options = {
       ejection: { ...EJECTION_OPTIONS, deviations: 0 },

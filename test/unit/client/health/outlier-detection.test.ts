@@ -48,7 +48,7 @@ describe('ejection', () => {
     expect(tracks[0]!.isEjected).toBe(false);
   });
 
-  test('the ejection time grows with each ejection up to maxMs, and shrinks after sweeps without one', () => {
+  test("an instance's ejection time grows with each ejection up to maxMs, and shrinks while it stays healthy", () => {
     const { tracks, ejections, fail } = setUpDetector(10, { maxMs: 70_000 });
     const [track] = tracks as [OutlierState];
     const durationsMs: number[] = [];
@@ -102,7 +102,7 @@ describe('ejection', () => {
     },
   );
 
-  test('a failing instance is not ejected until a slot is free when maxPercent is reached', () => {
+  test('when maxPercent of the instances are ejected, another failing instance is ejected only after one is readmitted', () => {
     const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
@@ -134,7 +134,7 @@ describe('ejection', () => {
     expect(ejections.resize(1, 10)).toEqual(tracks.slice(2, 4));
   });
 
-  test('a sweep is scheduled only after a call, and only if a rate-based rule is enabled', () => {
+  test('the periodic outlier check is scheduled only after a call, and only if ejection by success or failure rate is enabled', () => {
     const { tracks, ejections } = setUpDetector(10);
     expect(ejections.nextDueMs()).toBe(Infinity);
     ejections.recordResult(tracks[0]!, false, 500);
@@ -146,7 +146,7 @@ describe('ejection', () => {
     expect(withoutRateRule.ejections.nextDueMs()).toBe(Infinity);
   });
 
-  test('a sweep ejects the worst instance, skips those that are not UP, and resets the call counts', () => {
+  test('the periodic outlier check ejects the worst instance that is UP, and resets the call counts', () => {
     const { tracks, ejections } = setUpDetector(10, { consecutiveErrors: 0, failurePercent: 50 });
     const recordCalls = (track: OutlierState, errors: number, atMs: number): void => {
       for (let i = 0; i < 100; i++) ejections.recordResult(track, i < errors, atMs);

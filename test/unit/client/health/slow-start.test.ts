@@ -16,7 +16,7 @@ function createSlowStartTracker(...list: Instance[]): HealthTracker {
 }
 
 describe('slow start', () => {
-  test('slow start does not apply to the instances in the initial list of a view', () => {
+  test('slow start does not apply to the instances in the first list that a client receives', () => {
     const health = createSlowStartTracker(a, b);
     expect([
       health.slowStartFactor('a', 0),
@@ -81,7 +81,7 @@ describe('slow start', () => {
     expect([health.slowStartFactor('b', 100), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
-  test('slow start can be toggled at run time, and instances present at that time have full weight', () => {
+  test('slow start can be toggled at run time, and instances already listed when it is enabled keep their full weight', () => {
     const { health } = createHealthTracker({}, [a]);
     const otherFeaturesOff = {
       ejection: undefined,

@@ -61,7 +61,7 @@ function chosen(candidates: readonly Candidate[], overrides: Partial<SelectionCo
 }
 
 describe('panic', () => {
-  test('in panic mode, healthy instances carry the load they had at the threshold and unhealthy ones share the rest', () => {
+  test('when too few instances are healthy, they keep the load they had at the panic threshold, and unhealthy ones share the rest', () => {
     const weights = (candidates: Candidate[], panicPercent = 50) =>
       chosen(candidates, { panicPercent }).picks.map(({ weight }) => weight);
     expect(weights(parseCandidates('a', 'b!', 'c!'))).toEqual([100, 25, 25]);
@@ -69,7 +69,7 @@ describe('panic', () => {
     expect(weights(parseCandidates('a!', 'b!', 'c!'))).toEqual([100, 100, 100]);
   });
 
-  test('a half-open instance alone does not end panic mode', () => {
+  test('an instance with a half-open circuit breaker is not enough to end panic mode (routing to unhealthy instances)', () => {
     const halfOpenCandidate = candidate('a', { isHalfOpen: true });
     expect(chosen([halfOpenCandidate])).toMatchObject({ ids: 'a', isPanic: true });
     expect(chosen([halfOpenCandidate, ...parseCandidates('b')])).toMatchObject({
@@ -161,7 +161,7 @@ describe('failover by role', () => {
     expect(chosen(candidates, { failover })).toMatchObject({ ids, tier });
   });
 
-  test('panic mode applies only within the active failover role', () => {
+  test('panic mode (routing to unhealthy instances) uses only instances with the active failover role', () => {
     const replicas = [r, markUnhealthy(s), markUnhealthy(candidate('t', { role: 'replica' }))];
     const selection = chosen([markUnhealthy(primary), ...replicas], { failover });
     expect(selection).toMatchObject({ ids: 'r s t', tier: 'replica', isPanic: true });

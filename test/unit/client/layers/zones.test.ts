@@ -129,7 +129,7 @@ describe('zone-aware routing', () => {
     expect(result.z1).toBeCloseTo(0.3 / 999, 9);
   });
 
-  test('zone shares match the overprovisioning formula for random inputs', () => {
+  test("for random inputs, the local zone's traffic share is its healthy fraction times the overprovisioning factor, up to 100%", () => {
     const setupArbitrary = fc.record({
       zone: fc.constantFrom('here', 'there', 'else', ''),
       weight: fc.oneof(

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
 import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';
 
-test('only a pick whose call never starts is released, after ten seconds', () => {
+test('a load balancer pick is released after ten seconds if its gRPC call never starts, and kept if the call starts', () => {
   let nowMs = 0;
   const tracker = new PendingPicks(() => nowMs);
   const released: string[] = [];

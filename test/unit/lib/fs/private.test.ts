@@ -47,7 +47,7 @@ it('restricting permissions does not follow symlinks', async () => {
   expect(getOctalMode(linkTarget)).toBe('644');
 });
 
-it('restricting permissions skips a directory owned by another user but covers own files inside it', async () => {
+it("restricting permissions skips a directory owned by another user, but still restricts the current user's files inside it", async () => {
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(dataPath(''), 65_534, 65_534);
   expect(await restrictToOwner(isRoot ? dataPath('') : '/usr')).toEqual({

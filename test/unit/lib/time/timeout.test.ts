@@ -18,7 +18,7 @@ class ManualTimers {
   }
 }
 
-test('a pause ends on its timer or on abort, even with an already aborted signal, and leaks no timer', async () => {
+test('a sleep ends when its timer fires or its signal is aborted, even beforehand, and leaks no timer', async () => {
   const timers = new ManualTimers();
   const controller = new AbortController();
   const pauses = [virtualSleep(timers, 1), virtualSleep(timers, 1, controller.signal)];
@@ -31,7 +31,7 @@ test('a pause ends on its timer or on abort, even with an already aborted signal
   expect(timers.callbacks.size).toBe(0);
 });
 
-test('a bounded wait returns the result of the work, or undefined once the timeout fires', async () => {
+test('withTimeout returns the result of the promise, or undefined if the timeout fires first', async () => {
   const timers = new ManualTimers();
   expect(await withTimeout(timers, 1, Promise.resolve('done'))).toBe('done');
   await expect(withTimeout(timers, 1, Promise.reject(new Error('failed')))).rejects.toThrow(

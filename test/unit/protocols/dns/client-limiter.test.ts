@@ -57,7 +57,7 @@ test('each DNS client has its own per-second query limit', () => {
   expect(sendQueries(limiter, '10.0.0.1', 1, 1_000).answered).toBe(1);
 });
 
-test('queries from disallowed addresses are refused, under one shared rate limit', () => {
+test('DNS queries from disallowed addresses are refused, and all such refusals share one rate limit', () => {
   const limiter = createDefaultLimiter();
   const limit = DNS_REFUSALS_PER_SECOND_MAX;
   expect(sendQueries(limiter, '8.8.8.8', limit - 1).refused).toBe(limit - 1);

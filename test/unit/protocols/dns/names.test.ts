@@ -51,7 +51,7 @@ const selectIds = (...args: Parameters<typeof selectEndpoints>) =>
     .map(({ id }) => id)
     .join('');
 
-test('DNS returns only instances that are UP, including suspects kept by self-preservation', () => {
+test('DNS returns only UP instances, including timed-out ones that self-preservation keeps listed', () => {
   expect(selectIds(withOverrides({ a: { state: 'DRAINING' }, b: { suspect: true } }), '')).toBe(
     'bc',
   );
@@ -60,7 +60,7 @@ test('DNS returns only instances that are UP, including suspects kept by self-pr
   );
 });
 
-test('the "first" label selects the earliest instance that is UP and not a suspect', () => {
+test('the DNS label "first" selects the earliest registered instance that is UP and has not timed out', () => {
   expect(selectIds(UP_INSTANCES, 'first')).toBe('a');
   expect(selectIds(withOverrides({ a: { state: 'DRAINING' } }), 'first')).toBe('b');
   expect(selectIds(withOverrides({ a: { suspect: true } }), 'first')).toBe('b');
@@ -72,7 +72,7 @@ test('the "first" label selects the earliest instance that is UP and not a suspe
   ).toBe('');
 });
 
-test('the "primary" label selects the non-suspect instance that took the role most recently', () => {
+test('the DNS label "primary" selects the instance that most recently became primary, ignoring timed-out instances', () => {
   const role = { tags: { role: 'primary' } };
   expect(selectIds(UP_INSTANCES, 'primary')).toBe('');
   expect(selectIds(withOverrides({ b: role }), 'primary')).toBe('b');
@@ -83,7 +83,7 @@ test('the "primary" label selects the non-suspect instance that took the role mo
 });
 
 test.each(['a', 'b', 'c'])(
-  'of several primaries, %s is chosen if it took the role last, whatever the registration order',
+  'DNS selects instance %s among several primaries if it became primary last, regardless of registration order',
   (latest) => {
     const primaries = UP_INSTANCES.map((entry, i) => ({
       ...entry,

@@ -60,7 +60,7 @@ test('a DNS query waits for the catalog to load, and fails with SERVFAIL if that
   handler.close();
 });
 
-test('DNS queries beyond the waiting limit fail with SERVFAIL immediately', async () => {
+test('a DNS query fails with SERVFAIL immediately when too many queries are already waiting for the catalog to load', async () => {
   const { handler, queryRcode, deliver } = setUpStartingMember();
   const waiting = Array.from({ length: DNS_WAITING_MAX }, () =>
     queryRcode('web.rollcall.internal'),

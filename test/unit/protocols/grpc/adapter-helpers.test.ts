@@ -39,7 +39,7 @@ const batch: EventBatch = {
 
 const events = toEventsMessage(batch);
 
-describe('hand-assembled stream frames', () => {
+describe('pre-encoded gRPC stream frames', () => {
   it('hand-assembled watch frames match the generic protobuf encoding for IDs of every size', () => {
     for (const id of [1, 127, 128, 2 ** 31, Number.MAX_SAFE_INTEGER]) {
       const frames = new StreamFrames();

@@ -238,7 +238,7 @@ describe('a slow subscriber', () => {
     ]);
   });
 
-  it('a slow subscriber gets no bookmark or live message while changes are still pending', () => {
+  it('a slow subscriber gets no progress notification (bookmark or live message) while changes are still queued for it', () => {
     const { service, reader } = setUpSlowSubscriber();
     reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
@@ -251,7 +251,7 @@ describe('a slow subscriber', () => {
     expect(reader.messages.at(-1)?.bookmark).toBe(service.revision);
   });
 
-  it('a pending live message is dropped if the subscription becomes stale again before it is sent', () => {
+  it('a queued "live" status message is dropped if the subscription becomes stale again before it is sent', () => {
     const { service, reader } = setUpSlowSubscriber();
     reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     reader.deliver({ type: 'live', revision: asRevision(service.revision) }, false);

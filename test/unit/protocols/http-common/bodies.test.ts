@@ -25,7 +25,7 @@ function createManualLoop() {
   return { defer: (run: () => void) => void deferred.push(run), runIteration };
 }
 
-test('encodeInSlices encodes one slice per event-loop iteration', async () => {
+test('a large HTTP response body is encoded in batches, one per event-loop iteration', async () => {
   const loop = createManualLoop();
   const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
   const formatItem = vi.fn(String);
@@ -37,7 +37,7 @@ test('encodeInSlices encodes one slice per event-loop iteration', async () => {
   expect(String(await body)).toBe(items.join());
 });
 
-test('BodyCache encodes once for each list and key, also for concurrent requests', async () => {
+test('the response body cache encodes a body once per instance list and cache key, even for concurrent requests', async () => {
   const [cache, list] = [new BodyCache(), {}];
   const encode = vi.fn(async () => Buffer.from('x'));
   await Promise.all([cache.get(list, 'a', encode), cache.get(list, 'a', encode)]);

@@ -12,7 +12,7 @@ function createTable() {
   return { clock, sessions: new UiSessions(clock) };
 }
 
-test('a session expires when it has not been used for the idle timeout', () => {
+test('a web UI session expires when it has not been used for the idle timeout', () => {
   const { clock, sessions } = createTable();
   const secrets = sessions.open('Bearer a', 'token:a');
   clock.ms += UI_SESSION_IDLE_MS_MAX - 1;
@@ -21,14 +21,14 @@ test('a session expires when it has not been used for the idle timeout', () => {
   expect(sessions.find(secrets)).toBeUndefined();
 });
 
-test('a session in constant use expires at the absolute timeout', () => {
+test('a web UI session in constant use expires at the absolute timeout', () => {
   const { clock, sessions } = createTable();
   const session = sessions.find(sessions.open('Bearer a', 'token:a'))!;
   for (; clock.ms < UI_SESSION_MS_MAX; clock.ms += 60_000) expect(session.touch()).toBe(true);
   expect(session.touch()).toBe(false);
 });
 
-test('a principal that fills the table evicts only its own sessions, the oldest first', () => {
+test("a user who fills the web UI session table evicts only that user's own sessions, oldest first", () => {
   const { clock, sessions } = createTable();
   const first = sessions.open('Bearer a', 'token:a');
   const flood = Array.from({ length: UI_SESSIONS_MAX + 10 }, () => {

@@ -186,7 +186,7 @@ const split = fc.record({
 
 const step = fc.oneof({ weight: 6, arbitrary: put }, split, fc.constant({ wait: true }));
 
-test("the instances with Curator's enabled flag equal the effective endpoints after every change", () => {
+test("after any change, Curator's enabled flag is set on exactly the instances that should receive traffic", () => {
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       const fixture = new Fixture();
@@ -217,7 +217,7 @@ test('watchers are notified when the enabled flag of an instance changes, but no
   expect(fixture.notifiedPaths).toEqual([`${WEB}/c`]);
 });
 
-test('a service is loaded once while instances roll out at weight 0, and released afterwards', () => {
+test('the ZooKeeper adapter loads a service only once while its instances roll out at weight 0, and stops watching it afterwards', () => {
   const fixture = new Fixture();
   fixture.put('a', { version: '7', isUp: true });
   expect(fixture.snapshotRequests).toBe(0);
@@ -228,7 +228,7 @@ test('a service is loaded once while instances roll out at weight 0, and release
   expect(fixture.isWatchingService).toBe(false);
 });
 
-test('an instance that gained weight while the watches were down is enabled after they are retried', () => {
+test("an instance whose weight rose from 0 while the adapter's watches were down is enabled once the watches are restored", () => {
   const fixture = new Fixture();
   fixture.put('a', { version: '7', isUp: true });
   fixture.put('b', { version: '7', isUp: true, weight: 0 });

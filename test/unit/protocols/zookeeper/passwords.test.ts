@@ -15,7 +15,7 @@ test('a client that tries many passwords for one user is delayed', () => {
   expect(guessPasswords(new PasswordThrottle(), '10.0.0.1')).toBeGreaterThan(0);
 });
 
-test('a client that always uses the same password is never delayed, even while others guess for its user', () => {
+test("a client that always sends the same password is never throttled, even while other clients guess that user's password", () => {
   const passwords = new PasswordThrottle();
   for (let i = 0; i < 100; i++) {
     expect(passwords.recordAttempt(toDigestIdentity('ann', 'her own'), '10.0.0.2', 0)).toBe(0);

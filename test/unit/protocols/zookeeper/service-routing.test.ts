@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
 
-test('a join under a split reads no more tags in a large service than in a small one', () => {
+test('with a traffic split active, adding an instance costs the same number of tag lookups in a large service as in a small one', () => {
   const routing = new ServiceRouting();
   routing.setSplit({ tag: 'version', value: '8', weight: 10, seed: 's' });
   let reads = 0;

@@ -27,7 +27,7 @@ function setUp() {
   return { closer, addClient, runCheck, isCheckScheduled: () => pendingCheck !== undefined };
 }
 
-it('a member that only stalled disconnects no client, however late a client is notified that it is live again', () => {
+it('a member that stalled but still has a leader disconnects no ZooKeeper client, even one that learns of the recovery late', () => {
   const { closer, addClient, runCheck, isCheckScheduled } = setUp();
   const [quick, slow] = [addClient(), addClient()];
   runCheck(true);
@@ -38,7 +38,7 @@ it('a member that only stalled disconnects no client, however late a client is n
   expect(isCheckScheduled()).toBe(false);
 });
 
-it('a client that was not yet notified of recovery is disconnected when the leader is lost again', () => {
+it('a ZooKeeper client is disconnected if its member loses the leader again before the client learns of the recovery', () => {
   const { closer, addClient, runCheck } = setUp();
   const [quick, slow] = [addClient(), addClient()];
   runCheck(true);

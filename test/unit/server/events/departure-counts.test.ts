@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { DepartureCounts } from '../../../../src/server/events/recent-events.js';
 
-test('a known service has a zero counter for every departure reason before its first departure', () => {
+test('a known service starts with a zero counter for every deregistration reason', () => {
   const counts = new DepartureCounts();
   counts.getOrCreate('web');
   expect(new Set(counts.list().map(({ count }) => count))).toEqual(new Set([0]));
@@ -14,7 +14,7 @@ test('a known service has a zero counter for every departure reason before its f
   expect(counts.list()).toContainEqual({ service: 'web', reason: 'expired', count: 1 });
 });
 
-test('departures of services beyond the first 100 are summed under (other), and the first 100 keep their own counters', () => {
+test('deregistrations in services beyond the first 100 are counted under the label (other), and the first 100 keep their own counters', () => {
   const counts = new DepartureCounts();
   for (let i = 0; i < 150; i++) counts.add(`s${i}`, 'closed');
   counts.add('s0', 'closed');

@@ -84,7 +84,7 @@ test('the bulk change event of any departed instance can be looked up by its nam
   expect(findEvents('web/200')).toEqual([]);
 });
 
-test('a restarted member does not count departures again when it replays the log', () => {
+test('a restarted member does not count deregistrations again when it replays the log', () => {
   const { driver, recent } = new EventsFixture();
   const countDeregistered = ({ departures }: RecentEvents) =>
     departures.list().find(({ reason }) => reason === 'deregistered')?.count ?? 0;
@@ -152,7 +152,7 @@ test('a bulk change event ignores overlong attribute values and does not decode 
   expect(getAttributeCounts(joined!, 'host')).toEqual(['10.0.0.1 1']);
 });
 
-test('a restarted member rebuilds bulk changes from departure records and flags them as partial', () => {
+test('a restarted member rebuilds bulk change events from stored deregistration records and flags them as partial', () => {
   const fixture = new EventsFixture();
   for (let i = 0; i < 60; i++) fixture.join('web', `${i}`, { host: '10.0.0.7' });
   for (let i = 0; i < 60; i++) fixture.leave('web', `${i}`);
@@ -204,7 +204,7 @@ function setUpWithSession() {
   return { driver, session, apply, counts };
 }
 
-test('a served suspect that registers again is reported as joined, not as replaced', () => {
+test('a timed-out instance that is still listed and registers again is reported as joined, not as replaced', () => {
   const { driver, session, apply, counts } = setUpWithSession();
   const { epoch, lastRevision } = driver.tree.session(session)!;
   const expired = { session, epoch, lastRevision, term: asTerm(1) };
@@ -213,7 +213,7 @@ test('a served suspect that registers again is reported as joined, not as replac
   expect(counts()).toEqual(['suspect 1', 'joined 1']);
 });
 
-test('a probe suspect that turns DOWN is not reported as a suspect again', () => {
+test('an instance whose health probe timed out produces one suspect event, and no second one when it is later unlisted', () => {
   const { driver, session, apply, counts } = setUpWithSession();
   apply(
     { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 10_000 },

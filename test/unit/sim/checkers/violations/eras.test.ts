@@ -52,7 +52,7 @@ it('a call that starts in the old cluster and completes in the new one is checke
   expect(resultsIn('new')).toEqual([DONE, FAILED, undefined]);
 });
 
-it('a watch that receives a resync snapshot from another cluster epoch is recorded as a new watch', () => {
+it('the history recorder starts a new watch record when a watch is resynced by a replacement cluster', () => {
   const { client, seen, switchCluster } = createRecordedClient();
   const watch = client.watch({ session: 0, path: '/a', scope: 'node', start: 'snapshot' });
   watch.snapshot({ revision: 7, nodes: [], resync: false, clusterEpoch: 'old' });

@@ -179,7 +179,7 @@ describe("checker for the leader's replies to session reports", () => {
     };
   }
 
-  it('a heartbeat acknowledgement is valid only after a quorum round that began after the heartbeat', () => {
+  it('the session expiry checker accepts a heartbeat acknowledgement only if quorum was confirmed after the heartbeat arrived', () => {
     for (const roundStartMs of [10, 30]) {
       const { violations, now, checker } = createExpiryFixture();
       checker.onSend(heartbeat(1));
@@ -195,7 +195,7 @@ describe("checker for the leader's replies to session reports", () => {
     }
   });
 
-  it('a session may expire despite heartbeats just before the expiry entry only if all are rejected', () => {
+  it("the session expiry checker allows heartbeats just before a session's expiry only if the leader rejects all of them", () => {
     for (const refused of [[asSessionId(7)], []]) {
       const { violations, now, checker } = createExpiryFixture();
       const round = (number: number) => {

@@ -156,7 +156,7 @@ it('the history checker detects a read without a revision that matches no state 
   expect(violatedRules(future)).toContain('I20 read');
 });
 
-it('the history checker detects a rejection without a revision that no state during the call explains', () => {
+it('the history checker detects a rejected write whose error code matches no state that existed during the call', () => {
   const sample = createValidSample();
   sample.change('a', remove('/a/nobody'));
   const withRejection = (code: 'NO_NODE' | 'BAD_VERSION' | 'NOT_EMPTY') =>
@@ -196,7 +196,7 @@ it('the history checker detects events that no write caused, and a final state t
   ]);
 });
 
-it('the history checker detects a duplicate sequence number and a name that does not match its number', () => {
+it('the history checker detects a sequential node that reuses a sequence number or whose name does not match its number', () => {
   const sample = createValidSample();
   sample.change('c', create('/a/n-', { sequential: true }));
   const history = sample.history();

@@ -78,7 +78,7 @@ it('the session checker accepts an expiry after the timeout and detects one that
   expect(violatedRules(touched)).toEqual(['I11 session end']);
 });
 
-it('the session checker detects a grace expiry that is unfounded, early, or for another connection', () => {
+it('the session checker detects a grace period expiry without a disconnect, too soon after it, or for another connection', () => {
   const closedAt = (atMs: number, epoch = 1) =>
     violatedRules(withSession(recordSessionEnd('grace', 800), { closes: [{ atMs, epoch }] }));
   expect(closedAt(1_800 - GRACE_MS)).toEqual([]);
@@ -270,7 +270,7 @@ function checkGrants(...grants: readonly GrantRecord[]): readonly string[] {
   return violatedRules({ ...new SampleHistoryBuilder().history(), grants });
 }
 
-it('the lock checker detects two concurrent holders, non-increasing fencing tokens and a faulty register', () => {
+it('the lock checker detects two concurrent holders, non-increasing fencing tokens, and a protected resource that mishandles tokens', () => {
   expect(checkGrants(FIRST_GRANT, NEXT_GRANT)).toEqual([]);
   expect(checkGrants({ ...FIRST_GRANT, releasedMs: undefined, lostMs: 1_550 }, NEXT_GRANT)).toEqual(
     [],

@@ -110,14 +110,14 @@ class Cluster {
 }
 
 describe('M1: only a timeout creates a suspect', () => {
-  it('the M1 checker reports a suspect created by a grace expiry, and accepts one created by a timeout', () => {
+  it('M1: the checker reports an instance marked as possibly alive after a disconnect, and accepts that after a timeout', () => {
     expect(new Cluster().expire(['a'], 'unlisted', 'grace').violations()).toMatch(
       /^M1: .* by grace/,
     );
     expect(new Cluster().expire(['a'], 'unlisted').violations()).toBe('');
   });
 
-  it('the M1 checker reports a suspect that survives a registration at its address', () => {
+  it('M1: the checker reports a timed-out instance that is retained after another instance registers at its address', () => {
     const cluster = new Cluster().expire(['a'], 'unlisted');
     // Apply the registration to a separate state machine, so that the checker sees it while the
     // timed-out instance wrongly remains in the checked state.
@@ -133,7 +133,7 @@ describe('M2: suspects are not served beside healthy instances', () => {
   const withListedSuspect = (settings = {}) =>
     new Cluster(ALL_IDS, settings).expire(['a'], 'listed');
 
-  it('the M2 checker reports a suspect that is listed beside healthy instances beyond one timeout', () => {
+  it('M2: the checker reports a timed-out instance that stays listed beside healthy ones for more than one session timeout', () => {
     expect(withListedSuspect().wait(TIMEOUT_MS).violations()).toBe('');
     expect(
       withListedSuspect()
@@ -142,7 +142,7 @@ describe('M2: suspects are not served beside healthy instances', () => {
     ).toMatch(/^M2: /);
   });
 
-  it('the M2 checker accepts a listed suspect below minimumHealthy, during faults, and after an election', () => {
+  it('M2: the checker accepts a listed timed-out instance if the service is below minimumHealthy, during faults, or after an election', () => {
     expect(withListedSuspect({ minimumHealthy: 70 }).wait(10_000).violations()).toBe('');
     expect(withListedSuspect().wait(10_000).violations(10_000)).toBe('');
     expect(withListedSuspect().wait(10_000).elect().wait(TIMEOUT_MS).violations()).toBe('');
@@ -153,7 +153,7 @@ describe('M3: when suspects must be served', () => {
   const expireOneByOne = (apartMs: number) =>
     ALL_IDS.reduce((cluster, id) => cluster.wait(apartMs).expire([id], 'unlisted'), new Cluster());
 
-  it('the M3 checker reports three instances that time out within a minute and are not listed', () => {
+  it('M3: the checker reports a violation when all three instances time out within a minute and none stays listed', () => {
     expect(expireOneByOne(20_000).wait(2_000).violations()).toMatch(
       /^M3: .* not listed as a last resort/,
     );
@@ -161,12 +161,12 @@ describe('M3: when suspects must be served', () => {
     expect(expireOneByOne(40_000).wait(2_000).violations()).toBe('');
   });
 
-  it('the M3 checker reports suspects that are listed after only two timeouts', () => {
+  it('M3: the checker reports timed-out instances that stay listed although only two timed out, not the required three', () => {
     const cluster = new Cluster(['a', 'b']).expire(['a', 'b'], 'listed').wait(10_000);
     expect(cluster.violations()).toMatch(/^M3: .* fewer than 3/);
   });
 
-  it('the M3 checker reports a suspect that is not listed although the service is below minimumHealthy', () => {
+  it('M3: the checker reports a timed-out instance that is unlisted although its service is below minimumHealthy', () => {
     const cluster = new Cluster(ALL_IDS, { minimumHealthy: 70 })
       .expire(['a'], 'unlisted')
       .wait(2_000);
@@ -182,7 +182,7 @@ describe('M4: the instance list does not shrink during a partition', () => {
     expect(partitionService(1_500).violations()).toBe('');
   });
 
-  it('the M4 checker reports suspects that are unlisted as soon as the first instance re-registers', () => {
+  it('M4: the checker reports timed-out instances that are unlisted as soon as the first one re-registers', () => {
     const recovered = () => new Cluster().expire(ALL_IDS, 'listed').wait(5_000).register('a');
     expect(recovered().wait(200).update('unlist').violations()).toMatch(/^M4: .* registered again/);
     expect(recovered().wait(TIMEOUT_MS).update('unlist').violations()).toBe('');
@@ -193,18 +193,18 @@ describe('M5: suspects are removed on time', () => {
   const suspect = () =>
     new Cluster(ALL_IDS, { fields: { suspectTimeoutMs: '10000' } }).expire(['a'], 'unlisted');
 
-  it('the M5 checker reports a suspect that is removed too late or too early', () => {
+  it('M5: the checker reports a timed-out instance that is removed well before or after its suspectTimeoutMs', () => {
     expect(suspect().wait(10_200).update('end').wait(10_000).violations()).toBe('');
     expect(suspect().wait(12_000).violations()).toMatch(/^M5: .* outlived/);
     expect(suspect().wait(5_000).update('end').violations()).toMatch(/^M5: .* too early/);
   });
 
-  it('the M5 checker reports a suspect timeout that a new leader restarts', () => {
+  it('M5: the checker reports a new leader that restarts the removal timer of a timed-out instance', () => {
     expect(suspect().wait(8_000).elect().wait(2_000).update('end').violations()).toBe('');
     expect(suspect().wait(8_000).elect().wait(10_000).update('end').violations()).toMatch(/^M5: /);
   });
 
-  it('the M5 checker reports an empty placeholder session that is never ended', () => {
+  it('M5: the checker reports a placeholder session that is never ended after its last timed-out instance re-registers', () => {
     const reclaimed = () => new Cluster().expire(['a'], 'listed').register('a').wait(1_000);
     expect(reclaimed().endEmptyPlaceholders().wait(5_000).violations()).toBe('');
     expect(reclaimed().wait(5_000).violations()).toMatch(/^M5: placeholder session/);

@@ -118,7 +118,7 @@ it("the watch checker detects a batch with only some of its revision's events", 
   expect(violatedRules(corrupted)).toContain('I16 atomic');
 });
 
-it('the watch checker detects a bookmark that is delivered before the events it covers', () => {
+it('the watch checker detects a progress notification (bookmark) that is delivered before the events it covers', () => {
   const corrupted = withItems((items) => {
     const i = items.findIndex(({ type }) => type === 'bookmark');
     items.splice(indexOfRevision(items, 5), 0, ...items.splice(i, 1));
@@ -225,7 +225,7 @@ it('the watch checker allows an older resync snapshot only if the start revision
   expect(violatedRules(resyncedFrom(revision, appliedMs + 1))).toContain('I16 future revision');
 });
 
-it('the watch checker detects an event delivered after a response or watch that was already past it', () => {
+it('the watch checker detects an event delivered after a newer response or a newer event on another watch of the same client', () => {
   const lateEvent = withItems((items) => {
     const i = indexOfRevision(items, 5);
     items[i] = { ...(items[i] as Events), clientOrder: 1_000 };
