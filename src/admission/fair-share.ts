@@ -28,10 +28,13 @@ export function withinFairShare(
   { limit, used, usedByClient }: ResourceUsage,
   isOperator: () => boolean,
 ): boolean {
-  const free = limit - used;
-  if (free > limit * OPERATOR_RESERVED_SHARE && usedByClient < free * FAIR_SHARE_FACTOR)
+  const freeCapacity = limit - used;
+  if (
+    freeCapacity > limit * OPERATOR_RESERVED_SHARE &&
+    usedByClient < freeCapacity * FAIR_SHARE_FACTOR
+  )
     return true;
-  return free > 0 && isOperator();
+  return freeCapacity > 0 && isOperator();
 }
 
 /**
@@ -162,7 +165,11 @@ export class FairQueue<T> {
     canProceed: (key: string) => boolean = () => true,
   ): readonly T[] {
     const batch: T[] = [];
-    for (let remaining = this.#rotation.length; remaining > 0 && batch.length === 0; remaining--) {
+    for (
+      let remainingQueues = this.#rotation.length;
+      remainingQueues > 0 && batch.length === 0;
+      remainingQueues--
+    ) {
       const queue = this.#rotation.shift()!;
       if (canProceed(queue.key)) this.#shift(queue, isBatchFull, batch);
       if (queue.items.length > 0) this.#rotation.push(queue);

@@ -33,9 +33,9 @@ export class UnauthorizedConnections<Connection> {
   takeOldest(): Connection | undefined {
     if (++this.#evictionsSinceScan > RESCAN_INTERVAL || !this.#byAddress.has(this.#busiestAddress))
       this.#findBusiestAddress();
-    const [oldest] = this.#byAddress.get(this.#busiestAddress) ?? [];
-    if (oldest !== undefined) this.delete(this.#busiestAddress, oldest);
-    return oldest;
+    const [oldestConnection] = this.#byAddress.get(this.#busiestAddress) ?? [];
+    if (oldestConnection !== undefined) this.delete(this.#busiestAddress, oldestConnection);
+    return oldestConnection;
   }
 
   #findBusiestAddress(): void {

@@ -43,8 +43,8 @@ export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access']> = {
   },
   RemoveRule: {
     toRequest: (message, frame) => {
-      const accepts = { losses: message.allowDeregistrations, unauthenticatedPeers: false };
-      return toRuleChangeRequest(toRemoveRuleCommand(message), accepts, frame);
+      const confirmedRisks = { losses: message.allowDeregistrations, unauthenticatedPeers: false };
+      return toRuleChangeRequest(toRemoveRuleCommand(message), confirmedRisks, frame);
     },
     toResponse: revisionResponse,
   },
@@ -79,11 +79,11 @@ export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access']> = {
 
 function toRuleChangeRequest(
   body: SetRule | RemoveRule | RollcallError,
-  accepts: ConfirmedRisks,
+  confirmedRisks: ConfirmedRisks,
   frame: RequestHeader,
 ): OperationRequest | RollcallError {
   const request = toWriteRequest(body, frame);
-  return 'code' in request ? request : { ...request, accepts };
+  return 'code' in request ? request : { ...request, accepts: confirmedRisks };
 }
 
 function toSetRuleCommand({

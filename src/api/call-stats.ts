@@ -70,13 +70,13 @@ function fromCallsRow({ name, time, callers, times }: wire.CallsRow): CallStatsR
  * can be summed.
  */
 export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsResponse {
-  const busiest = (rows: readonly CallStatsRow[]) =>
+  const mergeBusiestRows = (rows: readonly CallStatsRow[]) =>
     mergeRows(rows)
       .sort((a, b) => b.times.count - a.times.count)
       .slice(0, CALLS_ROWS_MAX);
   return {
-    services: busiest(pages.flatMap(({ services }) => services)),
-    instances: busiest(pages.flatMap(({ instances }) => instances)),
+    services: mergeBusiestRows(pages.flatMap(({ services }) => services)),
+    instances: mergeBusiestRows(pages.flatMap(({ instances }) => instances)),
     minutes: mergeRows(pages.flatMap(({ minutes }) => minutes)).sort((a, b) => a.time - b.time),
     ...mergeSplitReports(pages),
   };
@@ -91,18 +91,18 @@ function mergeSplitReports(
 ): Pick<CallStatsResponse, 'split' | 'reports' | 'deniedReports'> {
   const split = pages[0]?.split ?? '';
   const sums = new Map<number, SplitReport>();
-  const current = pages.filter((page) => page.split === split);
-  for (const report of current.flatMap(({ reports }) => reports)) {
-    const existing = sums.get(report.identityHash);
-    const add = (side: 'old' | 'new') =>
-      sumCallResults(report[side].times, existing?.[side].times ?? NO_CALLS);
+  const pagesWithSameSplit = pages.filter((page) => page.split === split);
+  for (const report of pagesWithSameSplit.flatMap(({ reports }) => reports)) {
+    const existingReport = sums.get(report.identityHash);
+    const sumSide = (side: 'old' | 'new') =>
+      sumCallResults(report[side].times, existingReport?.[side].times ?? NO_CALLS);
     sums.set(report.identityHash, {
       identityHash: report.identityHash,
-      old: add('old'),
-      new: add('new'),
+      old: sumSide('old'),
+      new: sumSide('new'),
     });
   }
-  const deniedReports = current.reduce((sum, page) => sum + page.deniedReports, 0);
+  const deniedReports = pagesWithSameSplit.reduce((sum, page) => sum + page.deniedReports, 0);
   return { split, reports: [...sums.values()], deniedReports };
 }
 
@@ -114,10 +114,10 @@ function mergeRows(rows: readonly CallStatsRow[]): MergedRow[] {
   const sums = new Map<string, MergedRow>();
   for (const { name, time, callers, times } of rows) {
     const key = `${time} ${name}`;
-    const existing = sums.get(key);
-    const sum = existing?.times ?? new CallTimes();
+    const existingRow = sums.get(key);
+    const sum = existingRow?.times ?? new CallTimes();
     sum.merge(times);
-    sums.set(key, { name, time, callers: callers + (existing?.callers ?? 0), times: sum });
+    sums.set(key, { name, time, callers: callers + (existingRow?.callers ?? 0), times: sum });
   }
   return [...sums.values()];
 }

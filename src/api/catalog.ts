@@ -43,23 +43,23 @@ import {
 import { toStatResponse } from './tree.js';
 
 const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
-  toRequest: (message, frame, caller) => {
+  toRequest: (message, header, caller) => {
     const spec = toInstanceSpec(message, caller);
     if (spec instanceof RollcallError) return spec;
     const { static: isStatic, takeover } = message;
-    const request = toWriteRequest(toRegisterCommand(spec, { isStatic, takeover }), frame);
+    const request = toWriteRequest(toRegisterCommand(spec, { isStatic, takeover }), header);
     return request instanceof RollcallError ? request : { ...request, responseContext: spec };
   },
   toResponse: (delivery, spec: InstanceSpec) => {
-    const registered = expectOutcome(delivery, 'registered');
-    const instance = toInstanceMessage(buildInstance(spec, registered));
-    return { instance, revision: delivery.revision, tookOver: registered.tookOver };
+    const registerOutcome = expectOutcome(delivery, 'registered');
+    const instance = toInstanceMessage(buildInstance(spec, registerOutcome));
+    return { instance, revision: delivery.revision, tookOver: registerOutcome.tookOver };
   },
 };
 
 const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = {
-  toRequest: (message, frame, caller) => {
-    const request = toWriteRequest(parseUpdateRequest(message, caller), frame);
+  toRequest: (message, header, caller) => {
+    const request = toWriteRequest(parseUpdateRequest(message, caller), header);
     return request instanceof RollcallError
       ? request
       : { ...request, responseContext: message.instance };
@@ -101,9 +101,9 @@ export const CATALOG_OPERATIONS: OperationsOf<
   /** The unary Register RPC. It has no session, so it accepts only static instances. */
   Register: {
     ...register,
-    toRequest: (message, frame, caller) =>
+    toRequest: (message, header, caller) =>
       message.static && message.session === 0
-        ? register.toRequest(message, frame, caller)
+        ? register.toRequest(message, header, caller)
         : invalidArgument(STATIC_ONLY_MESSAGE),
   },
   PreviewRegister: readOperation(
@@ -126,11 +126,17 @@ export const CATALOG_OPERATIONS: OperationsOf<
     ({ service, after: token, filter, limit, appliesSplits }) => {
       const parsedFilter = parseInstanceFilter(filter);
       if (parsedFilter instanceof RollcallError) return parsedFilter;
-      const after = decodePageToken(token);
-      if (after instanceof RollcallError) return after;
+      const pageCursor = decodePageToken(token);
+      if (pageCursor instanceof RollcallError) return pageCursor;
       const routing = appliesSplits ? {} : { effective: { filter: parsedFilter } };
       return (
-        validateServiceName(service) ?? { type: 'instances', service, after, limit, ...routing }
+        validateServiceName(service) ?? {
+          type: 'instances',
+          service,
+          after: pageCursor,
+          limit,
+          ...routing,
+        }
       );
     },
     ({ nodes = [], more, weights }, { filter }) => {
@@ -138,10 +144,10 @@ export const CATALOG_OPERATIONS: OperationsOf<
         nodes,
         parseInstanceFilter(filter) as InstanceFilter | undefined,
       );
-      const last = more ? nodes.at(-1) : undefined;
+      const lastNode = more ? nodes.at(-1) : undefined;
       return {
         instances: withWeights(instances, weights).map(toInstanceMessage),
-        nextAfter: last ? encodePageToken(last.stat) : '',
+        nextAfter: lastNode ? encodePageToken(lastNode.stat) : '',
       };
     },
     ({ after }) => (decodePageToken(after) as CreationOrder | undefined)?.createRevision ?? 0,
@@ -172,8 +178,8 @@ export const CATALOG_OPERATIONS: OperationsOf<
     },
   ),
   SetService: {
-    toRequest: (message, frame) => {
-      const request = toWriteRequest(toSetSettingsCommand(message), frame);
+    toRequest: (message, header) => {
+      const request = toWriteRequest(toSetSettingsCommand(message), header);
       if (request instanceof RollcallError) return request;
       return { ...request, responseContext: parseSettings(message.settings) };
     },
@@ -217,8 +223,11 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return validationError ?? { type: 'overrides', service, after, limit };
     },
     ({ overrides, more }) => {
-      const last = more ? overrides.at(-1) : undefined;
-      return { overrides, nextAfter: last ? `${last.service}/${last.id}` : '' };
+      const lastOverride = more ? overrides.at(-1) : undefined;
+      return {
+        overrides,
+        nextAfter: lastOverride ? `${lastOverride.service}/${lastOverride.id}` : '',
+      };
     },
   ),
   Departures: readOperation(

@@ -119,8 +119,8 @@ export class LocalClient implements CallSink {
   async touch(): Promise<void> {
     // Fail immediately, because a heartbeat for an ended session would never be acknowledged.
     if (this.#sessionError !== undefined) throw this.#sessionError;
-    const number = ++this.#lastId;
-    await this.#submit({ type: 'touch', number }, number, this.#touches);
+    const heartbeatNumber = ++this.#lastId;
+    await this.#submit({ type: 'touch', number: heartbeatNumber }, heartbeatNumber, this.#touches);
   }
 
   close(): void {
@@ -143,15 +143,19 @@ export class LocalClient implements CallSink {
     this.#rejectAll(this.#touches, this.#failure);
   }
 
-  #rejectAll(pending: Map<number, PendingRequest>, error: RollcallError): void {
-    for (const { reject } of pending.values()) reject(error);
-    pending.clear();
+  #rejectAll(pendingRequests: Map<number, PendingRequest>, error: RollcallError): void {
+    for (const { reject } of pendingRequests.values()) reject(error);
+    pendingRequests.clear();
   }
 
-  #submit(request: Request, number: number, pending = this.#pending): Promise<SuccessDelivery> {
+  #submit(
+    request: Request,
+    requestId: number,
+    pendingRequests = this.#pending,
+  ): Promise<SuccessDelivery> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure);
-      pending.set(number, { resolve, reject });
+      pendingRequests.set(requestId, { resolve, reject });
       this.#attachment.submit([request]);
     });
   }
@@ -179,9 +183,13 @@ export class LocalClient implements CallSink {
     }
   }
 
-  #settle(pending: Map<number, PendingRequest>, number: number, delivery: Delivery): void {
-    const request = pending.get(number);
-    pending.delete(number);
+  #settle(
+    pendingRequests: Map<number, PendingRequest>,
+    requestId: number,
+    delivery: Delivery,
+  ): void {
+    const request = pendingRequests.get(requestId);
+    pendingRequests.delete(requestId);
     const rejection = getRejection(delivery);
     if (rejection === undefined) request?.resolve(delivery as SuccessDelivery);
     else request?.reject(rejection.error);

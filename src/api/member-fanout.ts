@@ -50,16 +50,16 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
   >;
   const self = service.status().self.name;
   const members = service.members().filter(({ status }) => status.name !== self);
-  const encoded = method.requestSerialize(request);
+  const encodedRequest = method.requestSerialize(request);
   const unreachableMembers: string[] = [];
   const responses = await Promise.all(
     members.map(async ({ status: { name: member } }) => {
-      const forwardRequest = { member, method: name, request: encoded };
+      const forwardRequest = { member, method: name, request: encodedRequest };
       const request = codec('ForwardToMemberRequest').encode(forwardRequest);
       const { identities } = principal;
       try {
-        const forwarded = { request, ...toForwardedPrincipal(principal) };
-        const encodedResponse = await service.memberForwarder.forward(member, forwarded, {
+        const forwardedRequest = { request, ...toForwardedPrincipal(principal) };
+        const encodedResponse = await service.memberForwarder.forward(member, forwardedRequest, {
           identities,
           timeoutMs,
         });
@@ -83,6 +83,6 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
 function toForwardedPrincipal({ identities, namespace = '' }: Principal) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');
   const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';
-  const proven = identities.filter((identity) => !isAddress(identity));
-  return { client: `[${address}]:0`, identities: proven, namespace };
+  const authenticatedIdentities = identities.filter((identity) => !isAddress(identity));
+  return { client: `[${address}]:0`, identities: authenticatedIdentities, namespace };
 }

@@ -59,17 +59,19 @@ const CLUSTER_SCOPE_REASON =
  * allowed.
  */
 export function checkPermission(
-  requires: RequiredPermission,
+  requiredPermission: RequiredPermission,
   principal: Principal,
   { access }: Pick<Service, 'access'>,
 ): RollcallError | undefined {
   const root = resolveNamespaceRoot(principal);
-  if (requires === 'anyRole')
+  if (requiredPermission === 'anyRole')
     return toDeniedError(access.checkNamespaceAccess(principal.identities, root));
   // Only the default namespace may use these operations, because their responses cover all
   // namespaces.
   return toDeniedError(
-    root === ROOT ? access.checkAccess(principal.identities, requires, ROOT) : CLUSTER_SCOPE_REASON,
+    root === ROOT
+      ? access.checkAccess(principal.identities, requiredPermission, ROOT)
+      : CLUSTER_SCOPE_REASON,
   );
 }
 
@@ -79,13 +81,16 @@ export function checkPermission(
  * another member.
  */
 export function authorize(
-  requires: RequiredPermission,
+  requiredPermission: RequiredPermission,
   principal: Principal,
   service: Pick<Service, 'access'>,
   onDecision: (error: RollcallError | undefined) => void,
 ): void {
-  if (checkPermission(requires, principal, service) === undefined) return onDecision(undefined);
-  service.access.whenRulesCurrent(() => onDecision(checkPermission(requires, principal, service)));
+  if (checkPermission(requiredPermission, principal, service) === undefined)
+    return onDecision(undefined);
+  service.access.whenRulesCurrent(() =>
+    onDecision(checkPermission(requiredPermission, principal, service)),
+  );
 }
 
 function toDeniedError(reason: string | undefined): RollcallError | undefined {
@@ -118,9 +123,9 @@ export const MEMBER_OPERATIONS: MemberOperations<
       const limit = Math.min(requestedLimit || PAGE_NODES_MAX, PAGE_NODES_MAX);
       const page = member.callers({ service, limit });
       const { current, behind, stale } = page.counts;
-      const callers = page.callers.map((item) => ({
-        ...item,
-        behindMs: Math.round(item.behindMs),
+      const callers = page.callers.map((caller) => ({
+        ...caller,
+        behindMs: Math.round(caller.behindMs),
       }));
       return { member: member.status().self.name, callers, current, behind, stale };
     },
@@ -246,20 +251,22 @@ function recentEvents(
   const { since, events } = service.timeline(from, instance);
   const warnings = instance === '' ? (diagnostics?.warnings(from) ?? []) : [];
   const lines = warnings.map((line) => ({ type: 'log', ...line }) as const);
-  const merged = [...events, ...lines].sort((a, b) => a.time - b.time);
+  const mergedEvents = [...events, ...lines].sort((a, b) => a.time - b.time);
   const getMemberName = createMemberNameLookup(service);
-  const messages = takeNewestThatFit(merged).map((event) => toEventMessage(event, getMemberName));
+  const messages = takeNewestThatFit(mergedEvents).map((event) =>
+    toEventMessage(event, getMemberName),
+  );
   return { member: service.status().self.name, since, events: messages };
 }
 
 /** Returns the newest events that fit within the size limit of one response. */
 function takeNewestThatFit(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
   let bytes = 0;
-  const lastExcluded = events.findLastIndex((event) => {
+  const lastExcludedIndex = events.findLastIndex((event) => {
     bytes += estimateEventSize(event);
     return bytes > PAGE_BYTES_MAX;
   });
-  return events.slice(lastExcluded + 1);
+  return events.slice(lastExcludedIndex + 1);
 }
 
 function estimateEventSize(event: ClusterEvent): number {
@@ -295,8 +302,10 @@ function toBulkChangeMessage(
   getMemberName: (member: string) => string,
 ): Outgoing<wire.BulkChangeEvent> {
   const { until, revision, count, names, sample } = rest;
-  const namedAttributes = commonAttributes.map((share) => {
-    return share.name === 'member' ? { ...share, value: getMemberName(share.value) } : share;
+  const namedAttributes = commonAttributes.map((attribute) => {
+    return attribute.name === 'member'
+      ? { ...attribute, value: getMemberName(attribute.value) }
+      : attribute;
   });
   return {
     kind,
@@ -338,11 +347,13 @@ function toMembershipRequest(
       'TOO_LARGE',
       `actor and reason must be at most ${TEXT_BYTES_MAX} bytes each`,
     );
-  const common = { isDryRun: dryRun, by: { actor, reason } };
-  if (requestedAction === 'voters') return { action: requestedAction, count: voters, ...common };
-  if (requestedAction === 'upgrade') return { action: requestedAction, isAuto: auto, ...common };
+  const commonFields = { isDryRun: dryRun, by: { actor, reason } };
+  if (requestedAction === 'voters')
+    return { action: requestedAction, count: voters, ...commonFields };
+  if (requestedAction === 'upgrade')
+    return { action: requestedAction, isAuto: auto, ...commonFields };
   const action = MEMBER_ACTIONS.find((item) => item === requestedAction);
-  if (action !== undefined) return { action, name, ...common };
+  if (action !== undefined) return { action, name, ...commonFields };
   const validActions = [...MEMBER_ACTIONS, 'voters', 'upgrade'].join(', ');
   return invalidArgument(`action must be one of ${validActions}, not "${requestedAction}"`);
 }

@@ -152,11 +152,13 @@ function toReadRequest(
   message: ConsistencyOptions,
   { header, pageCursor }: { readonly header: RequestHeader; readonly pageCursor: number },
 ): (ReadRequest & OperationRequest) | RollcallError {
-  const { consistency: requested = Consistency.CONSISTENCY_LINEARIZABLE, minRevision = 0 } =
-    message;
-  const isSession = requested === Consistency.CONSISTENCY_SESSION;
-  if (!isSession && requested !== Consistency.CONSISTENCY_LINEARIZABLE)
-    return invalidArgument(`unknown consistency ${requested}`);
+  const {
+    consistency: requestedConsistency = Consistency.CONSISTENCY_LINEARIZABLE,
+    minRevision = 0,
+  } = message;
+  const isSession = requestedConsistency === Consistency.CONSISTENCY_SESSION;
+  if (!isSession && requestedConsistency !== Consistency.CONSISTENCY_LINEARIZABLE)
+    return invalidArgument(`unknown consistency ${requestedConsistency}`);
   const { id, timeoutMs } = header;
   return {
     type: 'read',

@@ -56,7 +56,7 @@ export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream
   ),
 };
 
-const open: Operation<wire.OpenSessionRequest, wire.OpenSessionResponse> = {
+const openSessionOperation: Operation<wire.OpenSessionRequest, wire.OpenSessionResponse> = {
   toRequest: (message, { id, timeoutMs }, caller) => {
     const secretHash = hashSecret(message.secret);
     if (secretHash instanceof RollcallError) return secretHash;
@@ -71,7 +71,7 @@ const open: Operation<wire.OpenSessionRequest, wire.OpenSessionResponse> = {
   toResponse: toAttachedResponse,
 };
 
-const attach: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
+const attachSessionOperation: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
   toRequest: (message, { id, timeoutMs }) => {
     const secretHash = hashSecret(message.secret);
     if (secretHash instanceof RollcallError) return secretHash;
@@ -82,7 +82,10 @@ const attach: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
 };
 
 /** The operations that a client uses on its stream to open or reattach its own session. */
-export const SESSION_STREAM_OPERATIONS = { open, attach };
+export const SESSION_STREAM_OPERATIONS = {
+  open: openSessionOperation,
+  attach: attachSessionOperation,
+};
 
 /**
  * Validates and hashes a session secret. The plaintext goes no further; the rest of the member sees

@@ -148,16 +148,16 @@ function validateConfig({
   takeover,
   ...session
 }: RegistrationConfig): RollcallError | undefined {
-  const frame = { id: 0, seq: 0, timeoutMs: 0 };
-  const register = toWriteRequest(
+  const header = { id: 0, seq: 0, timeoutMs: 0 };
+  const registerRequest = toWriteRequest(
     toRegisterCommand(desired.spec, { isStatic: false, takeover }),
-    frame,
+    header,
   );
-  if (register instanceof RollcallError) return register;
+  if (registerRequest instanceof RollcallError) return registerRequest;
   const { secretHash, timeoutMs, graceMs, label } = session;
   const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
-  const open = toWriteRequest(body, frame);
-  return open instanceof RollcallError ? open : undefined;
+  const openSessionRequest = toWriteRequest(body, header);
+  return openSessionRequest instanceof RollcallError ? openSessionRequest : undefined;
 }
 
 export class StreamRegistration {
@@ -246,13 +246,16 @@ export class StreamRegistration {
 
   #scheduleRetry(): void {
     const { deps } = this.#context;
-    const below = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
+    const randomBelow = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
     const backoff = registrationBackoff(this.#config.timeoutMs);
-    this.#cancelRetry ??= deps.after(backoffDelayMs(backoff, this.#failures++, { below }), () => {
-      this.#cancelRetry = undefined;
-      this.#attempt.close('local');
-      this.#attempt = this.#startAttempt();
-    });
+    this.#cancelRetry ??= deps.after(
+      backoffDelayMs(backoff, this.#failures++, { below: randomBelow }),
+      () => {
+        this.#cancelRetry = undefined;
+        this.#attempt.close('local');
+        this.#attempt = this.#startAttempt();
+      },
+    );
   }
 }
 
@@ -313,9 +316,13 @@ class RegistrationAttempt implements CallSink {
     this.#remainingIds = config.ids.length - 1;
     const { principal, secretHash, timeoutMs, graceMs, label } = config;
     this.#attachment = attachIsolated(context, { ...principal, ordered: true }, this);
-    const open = { type: 'openSession', id: OPEN_ID, timeoutMs: ATTEMPT_TIMEOUT_MS } as const;
+    const openSessionHeader = {
+      type: 'openSession',
+      id: OPEN_ID,
+      timeoutMs: ATTEMPT_TIMEOUT_MS,
+    } as const;
     const session = { secretHash, requestedTimeoutMs: timeoutMs, graceMs, label };
-    this.#attachment.submit([{ ...open, ...session }]);
+    this.#attachment.submit([{ ...openSessionHeader, ...session }]);
   }
 
   drained(): void {
@@ -382,10 +389,10 @@ class RegistrationAttempt implements CallSink {
     if (delivery.id === OPEN_ID)
       return this.#onSessionOpened(expectOutcome(delivery, 'attached').lastSeq);
     if (delivery.id !== REGISTER_ID) return;
-    const registered = expectOutcome(delivery, 'registered');
-    this.#incarnation = registered.stat.incarnation;
+    const registerOutcome = expectOutcome(delivery, 'registered');
+    this.#incarnation = registerOutcome.stat.incarnation;
     const submittedSpec = this.#submittedSpec!;
-    this.#events.registered(buildInstance(submittedSpec, registered), revision);
+    this.#events.registered(buildInstance(submittedSpec, registerOutcome), revision);
     const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
     const path = instancePath(submittedSpec.service, submittedSpec.id);
     this.#submitLater(() => ({ type: 'watch', ...watch, path, start: revision }));
@@ -437,8 +444,8 @@ class RegistrationAttempt implements CallSink {
    */
   #write(id: number, body: CommandBody): void {
     this.#submitLater(() => {
-      const frame = { id, seq: this.#nextSeq++, timeoutMs: ATTEMPT_TIMEOUT_MS };
-      return toWriteRequest(body, frame) as Request;
+      const header = { id, seq: this.#nextSeq++, timeoutMs: ATTEMPT_TIMEOUT_MS };
+      return toWriteRequest(body, header) as Request;
     });
   }
 
@@ -504,9 +511,9 @@ class RegistrationAttempt implements CallSink {
   }
 
   #closeSession(): void {
-    const frame = { id: CLOSE_ID, seq: this.#nextSeq, timeoutMs: 0 };
-    const close = toWriteRequest({ kind: 'closeSession' }, frame) as Request;
-    if (frame.seq > 0) this.#attachment.submit([close]);
+    const header = { id: CLOSE_ID, seq: this.#nextSeq, timeoutMs: 0 };
+    const closeRequest = toWriteRequest({ kind: 'closeSession' }, header) as Request;
+    if (header.seq > 0) this.#attachment.submit([closeRequest]);
   }
 
   #onLost(): void {

@@ -66,8 +66,9 @@ export class SubscriptionBuffer<Message> {
 
   /** Number of instances buffered for this subscriber. */
   get size(): number {
-    const snapshot = (this.#partialSnapshot?.size ?? 0) + (this.#snapshot?.instances.length ?? 0);
-    return this.#backlog.size + snapshot + (this.#current?.size ?? 0);
+    const snapshotSize =
+      (this.#partialSnapshot?.size ?? 0) + (this.#snapshot?.instances.length ?? 0);
+    return this.#backlog.size + snapshotSize + (this.#current?.size ?? 0);
   }
 
   /** Whether a snapshot, or any other chunked sequence, is being assembled or sent. */
@@ -95,10 +96,10 @@ export class SubscriptionBuffer<Message> {
    * caller can send it.
    */
   stop(): Revision | undefined {
-    const live = this.#pendingLive;
+    const liveRevision = this.#pendingLive;
     this.#pendingLive = undefined;
     this.#partialSnapshot = undefined;
-    return live;
+    return liveRevision;
   }
 
   /**
@@ -149,16 +150,16 @@ export class SubscriptionBuffer<Message> {
   #handleEvents(batch: EventBatch, canPassThrough: boolean): readonly Message[] {
     if (this.#partialSnapshot !== undefined) this.#partialSnapshot.merge(batch);
     if (this.#partialSnapshot !== undefined || this.#needsSnapshot) return NO_MESSAGES;
-    const service = batch.events.findLast(({ path }) => path === this.#path);
+    const serviceEvent = batch.events.findLast(({ path }) => path === this.#path);
     if (!canPassThrough) {
       this.#backlog.add(batch);
-      this.#serviceEvent = service ?? this.#serviceEvent;
+      this.#serviceEvent = serviceEvent ?? this.#serviceEvent;
       return NO_MESSAGES;
     }
     const changes = this.#encoder.changes(batch);
-    return service === undefined
+    return serviceEvent === undefined
       ? changes
-      : [...changes, ...this.#encoder.settings(asNode(service))];
+      : [...changes, ...this.#encoder.settings(asNode(serviceEvent))];
   }
 
   #addSnapshotChunk(chunk: Delivery & { readonly type: 'snapshot' }): void {
@@ -166,10 +167,13 @@ export class SubscriptionBuffer<Message> {
       this.#partialSnapshot = new SnapshotAssembler(this.#path);
       this.#clearPending();
     }
-    const complete = this.#partialSnapshot.add(chunk);
-    if (complete === undefined) return;
+    const completeSnapshot = this.#partialSnapshot.add(chunk);
+    if (completeSnapshot === undefined) return;
     this.#partialSnapshot = undefined;
-    this.#snapshot = { ...complete, resync: complete.resync || this.#needsSnapshot };
+    this.#snapshot = {
+      ...completeSnapshot,
+      resync: completeSnapshot.resync || this.#needsSnapshot,
+    };
     this.#needsSnapshot = false;
   }
 
@@ -187,21 +191,21 @@ export class SubscriptionBuffer<Message> {
     }
     if (!this.#backlog.isEmpty) return this.#backlogSequence();
     if (this.#pendingLive === undefined || !this.#isIdle()) return undefined;
-    const live = this.#encoder.live(this.#pendingLive);
+    const liveMessage = this.#encoder.live(this.#pendingLive);
     this.#pendingLive = undefined;
-    return { messages: [live].values(), size: 0 };
+    return { messages: [liveMessage].values(), size: 0 };
   }
 
   #backlogSequence(): MessageSequence<Message> {
     const size = this.#backlog.size;
-    const service = this.#serviceEvent;
+    const serviceEvent = this.#serviceEvent;
     this.#serviceEvent = undefined;
-    return { messages: this.#encodeBacklog(service), size };
+    return { messages: this.#encodeBacklog(serviceEvent), size };
   }
 
-  *#encodeBacklog(service: TreeEvent | undefined): Generator<Message> {
+  *#encodeBacklog(serviceEvent: TreeEvent | undefined): Generator<Message> {
     yield* this.#encoder.caughtUp(this.#backlog.take());
-    if (service !== undefined) yield* this.#encoder.settings(asNode(service));
+    if (serviceEvent !== undefined) yield* this.#encoder.settings(asNode(serviceEvent));
   }
 }
 

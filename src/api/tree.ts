@@ -59,10 +59,10 @@ export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     },
     ({ nodes, more }, { recursive }) => {
       if (nodes === undefined) return createNoNodeError();
-      const last = more ? (nodes.at(-1)?.path ?? '') : '';
+      const lastPath = more ? (nodes.at(-1)?.path ?? '') : '';
       return {
         nodes: nodes.map(toNodeMessage),
-        nextAfter: recursive ? last : lastPathSegment(last),
+        nextAfter: recursive ? lastPath : lastPathSegment(lastPath),
       };
     },
   ),
@@ -123,18 +123,18 @@ function toSetCommand(message: wire.SetRequest): SetData {
  */
 function toAuditedDeleteCommand(message: wire.DeleteRequest): CommandBody | RollcallError {
   const body = toDeleteCommand(message);
-  const by = { actor: message.actor, reason: message.reason };
+  const auditInfo = { actor: message.actor, reason: message.reason };
   const hasAuditInfo = message.actor !== '' || message.reason !== '';
   if (!hasAuditInfo || body instanceof RollcallError || body.kind !== 'delete') return body;
-  return { kind: 'transact', guards: [], operations: [body], by };
+  return { kind: 'transact', guards: [], operations: [body], by: auditInfo };
 }
 
 function toDeleteCommand(message: wire.DeleteRequest): Delete | DeleteTree | RollcallError {
   const { path, version, recursive } = message;
-  const by = { actor: message.actor, reason: message.reason };
+  const auditInfo = { actor: message.actor, reason: message.reason };
   if (!recursive) return { kind: 'delete', path, version: version ?? ANY_VERSION };
   if (version !== undefined) return invalidArgument('version cannot be combined with recursive');
-  return { kind: 'deleteTree', path, by };
+  return { kind: 'deleteTree', path, by: auditInfo };
 }
 
 function toAcl(entries: readonly wire.AclEntry[]): AclEntry[] {
@@ -148,8 +148,8 @@ function toTransactCommand(message: wire.TransactRequest): Transact | RollcallEr
     if (operation instanceof RollcallError) return operation;
     operations.push(operation);
   }
-  const by = { actor: message.actor, reason: message.reason };
-  return { kind: 'transact', guards: message.guards.map(toGuard), operations, by };
+  const auditInfo = { actor: message.actor, reason: message.reason };
+  return { kind: 'transact', guards: message.guards.map(toGuard), operations, by: auditInfo };
 }
 
 function toTransactOperation(message: wire.Operation): TransactOperation | RollcallError {

@@ -53,8 +53,8 @@ export function deriveSessionName(owner: TtlOwner, checks = ''): Uint8Array {
 }
 
 export function isSessionOf(name: Uint8Array, owner: TtlOwner): boolean {
-  const expected = deriveSessionName(owner).subarray(0, CHECKS_OFFSET);
-  return Buffer.compare(name.subarray(0, CHECKS_OFFSET), expected) === 0;
+  const expectedPrefix = deriveSessionName(owner).subarray(0, CHECKS_OFFSET);
+  return Buffer.compare(name.subarray(0, CHECKS_OFFSET), expectedPrefix) === 0;
 }
 
 /**

@@ -142,7 +142,7 @@ export class TtlRegistrations {
   renew(
     target: RegistrationTarget,
     caller: TtlCaller,
-    update?: (existing: Instance) => InstanceSpec,
+    update?: (currentInstance: Instance) => InstanceSpec,
   ): Promise<Instance> {
     return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
       const spec = update?.(instance);
@@ -184,8 +184,8 @@ export class TtlRegistrations {
    * registered exactly these `checks`.
    */
   async resolveCheckOwner(target: RegistrationTarget, checks: string): Promise<TtlCaller> {
-    const member = { principal: { identities: [LOCAL_MEMBER_IDENTITY] }, timeoutMs: 0 };
-    const { existing } = await withLocalClient(this.#context, member, (client) =>
+    const memberContext = { principal: { identities: [LOCAL_MEMBER_IDENTITY] }, timeoutMs: 0 };
+    const { existing } = await withLocalClient(this.#context, memberContext, (client) =>
       readRegistration(client, target),
     );
     if (existing === undefined || !hasDelegatedChecks(existing.session.name, checks))
@@ -235,23 +235,23 @@ export class TtlRegistrations {
     config: TtlConfig,
     run: () => Promise<RegisteredInstance>,
   ): Promise<RegisteredInstance> {
-    const name = Buffer.from(config.secretHash).toString('base64');
+    const sessionName = Buffer.from(config.secretHash).toString('base64');
     const { registeredAt: _, ...spec } = config.spec;
     const fingerprint = JSON.stringify([spec, config.takeover, config.ttlMs]);
     for (
-      let pending = this.#inFlight.get(name);
-      pending !== undefined;
-      pending = this.#inFlight.get(name)
+      let inFlightRequest = this.#inFlight.get(sessionName);
+      inFlightRequest !== undefined;
+      inFlightRequest = this.#inFlight.get(sessionName)
     ) {
-      if (pending.fingerprint === fingerprint) return pending.result;
-      await pending.result.catch(() => undefined);
+      if (inFlightRequest.fingerprint === fingerprint) return inFlightRequest.result;
+      await inFlightRequest.result.catch(() => undefined);
     }
     const result = run();
-    this.#inFlight.set(name, { fingerprint, result });
+    this.#inFlight.set(sessionName, { fingerprint, result });
     try {
       return await result;
     } finally {
-      this.#inFlight.delete(name);
+      this.#inFlight.delete(sessionName);
     }
   }
 
@@ -277,7 +277,7 @@ export class TtlRegistrations {
   }
 
   async #registerOrRenew(config: TtlConfig, caller: TtlCaller): Promise<RegisteredInstance> {
-    const registered = await withLocalClient(this.#context, caller, async (client) => {
+    const registeredInstance = await withLocalClient(this.#context, caller, async (client) => {
       const { existing, revision } = await readRegistration(client, config.spec);
       if (isUnchanged(existing, config)) {
         await joinSession(client, existing);
@@ -291,7 +291,7 @@ export class TtlRegistrations {
         : undefined;
     });
     return (
-      registered ??
+      registeredInstance ??
       withLocalClient(this.#context, caller, async (client) => {
         const { secretHash, ttlMs: requestedTimeoutMs, label } = config;
         const sessionOptions = {
@@ -301,8 +301,8 @@ export class TtlRegistrations {
           label,
         };
         // If the session already exists, this reuses it with the new TTL.
-        const opened = await client.send({ type: 'openSession', ...sessionOptions });
-        return registerInSession(expectOutcome(opened, 'attached'), config, client);
+        const openSessionResponse = await client.send({ type: 'openSession', ...sessionOptions });
+        return registerInSession(expectOutcome(openSessionResponse, 'attached'), config, client);
       })
     );
   }
@@ -318,12 +318,12 @@ function createHeldByOtherError({ service, id, url }: Instance): RollcallError {
 }
 
 async function retryOnSessionConflict<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  for (let tries = 1; ; tries++) {
+  for (let attemptNumber = 1; ; attemptNumber++) {
     try {
       return await attempt();
     } catch (error) {
       if (!isRollcallError(error) || !SESSION_CONFLICT_CODES.has(error.code)) throw error;
-      if (tries === ATTEMPTS_MAX) {
+      if (attemptNumber === ATTEMPTS_MAX) {
         const text =
           'the registration is being changed concurrently through another member: retry the request';
         throw new RollcallError('UNAVAILABLE', text, { outcome: 'unknown', cause: error });
@@ -397,12 +397,15 @@ async function registerInSession(
 }
 
 function isUnchanged(
-  existing: TtlRegistration | undefined,
+  existingRegistration: TtlRegistration | undefined,
   { spec, secretHash, ttlMs }: TtlConfig,
-): existing is TtlRegistration {
-  if (existing === undefined || Buffer.compare(existing.session.name, secretHash) !== 0)
+): existingRegistration is TtlRegistration {
+  if (
+    existingRegistration === undefined ||
+    Buffer.compare(existingRegistration.session.name, secretHash) !== 0
+  )
     return false;
-  const { instance, node, session } = existing;
+  const { instance, node, session } = existingRegistration;
   return session.timeoutMs === ttlMs && matchesStoredSpec(spec, { instance, data: node.data });
 }
 
@@ -410,8 +413,8 @@ async function readRegistration(client: LocalClient, { service, id }: Registrati
   const response = await readLinearizable(client, { type: 'ttlClaim', service, id });
   const { claim } = expectQueryResult(response, 'ttlClaim');
   const instance = claim && decodeInstance(claim.node);
-  const existing: TtlRegistration | undefined = instance && { ...claim, instance };
-  return { existing, revision: response.revision };
+  const existingRegistration: TtlRegistration | undefined = instance && { ...claim, instance };
+  return { existing: existingRegistration, revision: response.revision };
 }
 
 function readLinearizable(client: LocalClient, query: Query) {

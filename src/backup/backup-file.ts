@@ -42,10 +42,10 @@ const READ_CHUNK_BYTES = 256 * 1024;
 export async function openBackup(file: string, onBytesRead: (bytes: number) => void = () => {}) {
   const name = getDisplayName(file);
   const blocks = decodeBackupFile(readChunks(file, onBytesRead), name);
-  const first = await blocks.next();
-  const head = first.done === true ? undefined : decodeBackupHeader(first.value);
-  if (head === undefined) throw invalidContentError(name);
-  const requiredVersion = head.meta.formatVersion;
+  const firstBlock = await blocks.next();
+  const header = firstBlock.done === true ? undefined : decodeBackupHeader(firstBlock.value);
+  if (header === undefined) throw invalidContentError(name);
+  const requiredVersion = header.meta.formatVersion;
   if (requiredVersion > MAX_SUPPORTED_VERSION)
     throw newerVersionError(name, { needed: requiredVersion, known: MAX_SUPPORTED_VERSION });
   /**
@@ -53,7 +53,7 @@ export async function openBackup(file: string, onBytesRead: (bytes: number) => v
    * damaged or truncated.
    */
   const rows = decodeRowBlocks(blocks, name);
-  return { head, rows };
+  return { head: header, rows };
 }
 
 async function* readChunks(
@@ -103,8 +103,8 @@ function invalidContentError(name: string): RollcallError {
 function isInstanceKey(key: Uint8Array): boolean {
   const path = Buffer.from(key.buffer, key.byteOffset + 1, key.length - 1);
   if (!path.subarray(0, SERVICES_PREFIX.length).equals(SERVICES_PREFIX)) return false;
-  const end = path.indexOf('/', SERVICES_PREFIX.length);
-  return end >= 0 && !path.includes('/', end + 1);
+  const serviceNameEnd = path.indexOf('/', SERVICES_PREFIX.length);
+  return serviceNameEnd >= 0 && !path.includes('/', serviceNameEnd + 1);
 }
 
 /**
@@ -212,8 +212,11 @@ async function readFileMagic(source: ChunkReader, name: string): Promise<void> {
     );
 }
 
-function corruptRangeError(name: string, from: number, to: number): RollcallError {
-  return new RollcallError('CORRUPT', `${name} is damaged between bytes ${from} and ${to}`);
+function corruptRangeError(name: string, startOffset: number, endOffset: number): RollcallError {
+  return new RollcallError(
+    'CORRUPT',
+    `${name} is damaged between bytes ${startOffset} and ${endOffset}`,
+  );
 }
 
 /** Buffered reader that returns exact byte counts from a stream of arbitrarily sized chunks. */
@@ -237,11 +240,11 @@ class ChunkReader {
   async peek(length: number): Promise<Buffer> {
     if (this.#buffer.length < length) {
       const parts = [this.#buffer];
-      for (let missing = length - this.#buffer.length; missing > 0; ) {
+      for (let missingBytes = length - this.#buffer.length; missingBytes > 0; ) {
         const { done, value } = await this.#chunks.next();
         if (done === true) break;
         parts.push(Buffer.from(value.buffer, value.byteOffset, value.length));
-        missing -= value.length;
+        missingBytes -= value.length;
       }
       this.#buffer = Buffer.concat(parts);
     }

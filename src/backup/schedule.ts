@@ -111,9 +111,9 @@ export class BackupSchedule {
     const nowMs = Date.now();
     // Ignore directory errors here. They are reported when the backup is attempted.
     const backups = await this.#listBackups('complete').catch(() => []);
-    const latest = backups.findLast(({ timeMs }) => timeMs <= nowMs);
-    if (latest === undefined) return performance.now();
-    this.#latestAtMs = performance.now() - (nowMs - latest.timeMs);
+    const latestBackup = backups.findLast(({ timeMs }) => timeMs <= nowMs);
+    if (latestBackup === undefined) return performance.now();
+    this.#latestAtMs = performance.now() - (nowMs - latestBackup.timeMs);
     return this.#latestAtMs + this.#options.everyMs;
   }
 
@@ -180,11 +180,11 @@ function sortOldestFirst(backups: readonly BackupFileInfo[], nowMs: number): Bac
 }
 
 function parseBackupFileName(file: string, suffix: string): BackupFileInfo | undefined {
-  const [, year, month, day, hour, minute, second, unfinished] =
+  const [, year, month, day, hour, minute, second, unfinishedSuffix] =
     FILE_SUFFIX_PATTERN.exec(suffix) ?? [];
   if (year === undefined) return undefined;
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
-  return { file, timeMs, state: unfinished === undefined ? 'complete' : 'unfinished' };
+  return { file, timeMs, state: unfinishedSuffix === undefined ? 'complete' : 'unfinished' };
 }
 
 async function sleepUntil(atMs: number, signal: AbortSignal): Promise<void> {

@@ -111,8 +111,10 @@ export function registeredView(
   filter: InstanceFilter | undefined,
 ): EffectiveView {
   return getCachedView(registeredViews(service.instances), filter, () => {
-    const matching = service.instances.filter((instance) => matchesFilter(instance, filter));
-    const entries = matching.map((registered) => ({ registered, sent: registered }));
+    const matchingInstances = service.instances.filter((instance) =>
+      matchesFilter(instance, filter),
+    );
+    const entries = matchingInstances.map((registered) => ({ registered, sent: registered }));
     return buildView(service, entries);
   });
 }
@@ -125,17 +127,20 @@ export function registeredView(
 export function effectiveView(
   service: Service,
   filter: InstanceFilter | undefined,
-  previous?: EffectiveView,
+  previousView?: EffectiveView,
 ): EffectiveView {
   return getCachedView(effectiveViews(service.instances), filter, () => {
     const byId = instancesById(service.instances);
-    const exact = getEffectiveInstances(service, filter).map((sent) => {
+    const exactEntries = getEffectiveInstances(service, filter).map((sent) => {
       return { registered: byId.get(sent.id)!, sent };
     });
     const split = parseSplit(service.settings);
-    const scale = split && computeScale(exact, split);
-    const continued = scale && previous && continueScale(exact, scale, previous);
-    return continued ? buildView(service, ...continued) : buildView(service, exact, scale);
+    const scale = split && computeScale(exactEntries, split);
+    const continuedScale =
+      scale && previousView && continueScale(exactEntries, scale, previousView);
+    return continuedScale
+      ? buildView(service, ...continuedScale)
+      : buildView(service, exactEntries, scale);
   });
 }
 
@@ -150,8 +155,8 @@ function buildView(
 
 /** Sums the instance counts and weights of each group (old and new) of a traffic split. */
 function computeSideTotals(entries: readonly Entry[], split: Split) {
-  const zero = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
-  const totals = { old: zero(), new: zero() };
+  const createEmptyTotals = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
+  const totals = { old: createEmptyTotals(), new: createEmptyTotals() };
   for (const { registered, sent } of entries) {
     if (!receivesTraffic(sent)) continue;
     const total = totals[getSide(sent, split)];
@@ -178,47 +183,53 @@ function computeScale(entries: readonly Entry[], split: Split): Scale | undefine
  * gives both groups their configured traffic shares, or if the split has changed.
  */
 function continueScale(
-  exact: readonly Entry[],
+  exactEntries: readonly Entry[],
   { split, factors: exactFactors }: Scale,
   { scale, entries }: EffectiveView,
 ): [readonly Entry[], Scale] | undefined {
   if (scale === undefined || !isSameSplit(scale.split, split)) return undefined;
-  const target = computeSideTotals(exact, split);
-  const applyScale = (entry: Entry, factors: BySide<number>, rescaled?: Side): Entry => {
+  const targetTotals = computeSideTotals(exactEntries, split);
+  const applyScale = (entry: Entry, factors: BySide<number>, rescaledSide?: Side): Entry => {
     const { registered, sent } = entry;
     if (!receivesTraffic(sent)) return entry;
     const side = getSide(sent, split);
-    const before = entries.get(sent.id);
-    if (side !== rescaled && before?.registered === registered && before.sent.weight > 0)
-      return before;
+    const previousEntry = entries.get(sent.id);
+    if (
+      side !== rescaledSide &&
+      previousEntry?.registered === registered &&
+      previousEntry.sent.weight > 0
+    )
+      return previousEntry;
     const weight = Math.max(1, Math.round((registered.weight || 1) * factors[side]));
     return { registered, sent: { ...registered, weight } };
   };
-  const unchangedScale = exact.map((entry) => applyScale(entry, scale.factors));
+  const unchangedScale = exactEntries.map((entry) => applyScale(entry, scale.factors));
   const totals = computeSideTotals(unchangedScale, split);
-  if (isAcceptable(totals, target)) return [unchangedScale, scale];
+  if (isAcceptable(totals, targetTotals)) return [unchangedScale, scale];
 
-  const [smaller, larger] =
-    target.new.count <= target.old.count ? (['new', 'old'] as const) : SIDES;
-  const factor = (exactFactors[smaller] * totals[larger].sent) / target[larger].sent;
-  const factors = { ...scale.factors, [smaller]: factor };
-  const rescaled = exact.map((entry) => applyScale(entry, factors, smaller));
-  if (!isAcceptable(computeSideTotals(rescaled, split), target)) return undefined;
-  return [rescaled, { split, factors }];
+  const [smallerSide, largerSide] =
+    targetTotals.new.count <= targetTotals.old.count ? (['new', 'old'] as const) : SIDES;
+  const factor =
+    (exactFactors[smallerSide] * totals[largerSide].sent) / targetTotals[largerSide].sent;
+  const factors = { ...scale.factors, [smallerSide]: factor };
+  const rescaledEntries = exactEntries.map((entry) => applyScale(entry, factors, smallerSide));
+  if (!isAcceptable(computeSideTotals(rescaledEntries, split), targetTotals)) return undefined;
+  return [rescaledEntries, { split, factors }];
 }
 
 function isSameSplit(a: Split, b: Split): boolean {
   return a.tag === b.tag && a.value === b.value && a.weight === b.weight;
 }
 
-function isAcceptable(totals: Totals, target: Totals): boolean {
+function isAcceptable(totals: Totals, targetTotals: Totals): boolean {
   const drift = Math.max(totals.old.largest, totals.new.largest) / WEIGHT_MAX;
   if (drift > SCALE_DRIFT_MAX || drift < 1 / SCALE_DRIFT_MAX) return false;
   const computeShare = (sideTotals: Totals, side: Side) =>
     sideTotals[side].sent / (sideTotals.old.sent + sideTotals.new.sent);
   return SIDES.every(
     (side) =>
-      Math.abs(computeShare(totals, side) / computeShare(target, side) - 1) <= SHARE_TOLERANCE,
+      Math.abs(computeShare(totals, side) / computeShare(targetTotals, side) - 1) <=
+      SHARE_TOLERANCE,
   );
 }
 
@@ -233,35 +244,39 @@ const changeCacheFor = memoizeWeak(
  * registered leaves with the reason `filtered`.
  */
 export function changesBetween(
-  from: EffectiveView,
-  to: EffectiveView,
+  fromView: EffectiveView,
+  toView: EffectiveView,
   {
     service,
     missed = [],
   }: { readonly service: Service; readonly missed: readonly InstanceChange[] | undefined },
 ): readonly InstanceChange[] {
-  const cachedChanges = changeCacheFor(to).get(from);
+  const cachedChanges = changeCacheFor(toView).get(fromView);
   if (cachedChanges !== undefined) return cachedChanges;
-  const revision = to.lastChangeRevision;
+  const revision = toView.lastChangeRevision;
   const reasons = new Map<string, InstanceLeaveReason>();
   for (const change of missed.toReversed())
     if (change.type === 'leave') reasons.set(change.instance.id, change.reason);
   const changes: InstanceChange[] = [];
-  for (const instance of from.instances) {
-    const nextEntry = to.entries.get(instance.id);
+  for (const instance of fromView.instances) {
+    const nextEntry = toView.entries.get(instance.id);
     if (nextEntry !== undefined && compareByCreation(nextEntry.sent, instance) === 0) continue;
-    const current = instancesById(service.instances).get(instance.id);
-    const isRegistered = current !== undefined && compareByCreation(current, instance) === 0;
+    const registeredInstance = instancesById(service.instances).get(instance.id);
+    const isRegistered =
+      registeredInstance !== undefined && compareByCreation(registeredInstance, instance) === 0;
     const reason = isRegistered ? 'filtered' : (reasons.get(instance.id) ?? 'unknown');
     changes.push({ type: 'leave', instance, revision, reason });
   }
-  for (const { registered, sent: instance } of to.entries.values()) {
-    const before = from.entries.get(instance.id);
-    if (before === undefined || compareByCreation(before.sent, instance) !== 0)
+  for (const { registered, sent: instance } of toView.entries.values()) {
+    const previousEntry = fromView.entries.get(instance.id);
+    if (previousEntry === undefined || compareByCreation(previousEntry.sent, instance) !== 0)
       changes.push({ type: 'join', instance, revision });
-    else if (before.registered !== registered || before.sent.weight !== instance.weight)
+    else if (
+      previousEntry.registered !== registered ||
+      previousEntry.sent.weight !== instance.weight
+    )
       changes.push({ type: 'change', instance, revision });
   }
-  changeCacheFor(to).set(from, changes);
+  changeCacheFor(toView).set(fromView, changes);
   return changes;
 }

@@ -65,9 +65,9 @@ export function summarize({ requests, failures, clientErrors, times }: CallResul
 export function sumReports(
   reports: readonly VersionCallResults[],
 ): Record<keyof VersionCallResults, CallSummary> {
-  const total = (side: keyof VersionCallResults) =>
+  const sumForVersion = (side: keyof VersionCallResults) =>
     summarize(sumCallResults(...reports.map((report) => report[side].times)));
-  return { old: total('old'), new: total('new') };
+  return { old: sumForVersion('old'), new: sumForVersion('new') };
 }
 
 /**
@@ -76,13 +76,13 @@ export function sumReports(
  * is a connection count, used as an upper bound on the number of caller identities.
  */
 export function initialBaseline(
-  recent: (CallSummary & { readonly callers: number }) | undefined,
+  recentCalls: (CallSummary & { readonly callers: number }) | undefined,
   reports: readonly OldReport[],
 ): Baseline {
-  const { requests, failures, clientErrors, medianMs } = recent ?? NO_RESULTS;
-  const shared = { requests, failures, clientErrors, medianMs };
-  const identities = Math.max(recent?.callers ?? 0, reports.length);
-  return updateBaseline({ shared, byIdentity: [], identities }, reports, identities);
+  const { requests, failures, clientErrors, medianMs } = recentCalls ?? NO_RESULTS;
+  const sharedResults = { requests, failures, clientErrors, medianMs };
+  const identities = Math.max(recentCalls?.callers ?? 0, reports.length);
+  return updateBaseline({ shared: sharedResults, byIdentity: [], identities }, reports, identities);
 }
 
 /**
@@ -90,31 +90,37 @@ export function initialBaseline(
  * individual results for the caller identities that differ most from the typical caller.
  */
 export function updateBaseline(
-  previous: Baseline,
+  previousBaseline: Baseline,
   reports: readonly OldReport[],
   identities: number,
 ): Baseline {
   const oldSummaries = reports.map(({ old }) => summarize(old));
-  const shared = accumulate(computeSharedResults(oldSummaries, previous), previous.shared);
-  const latest = new Map(
-    previous.byIdentity.map((identityResults) => [identityResults.identityHash, identityResults]),
+  const sharedResults = accumulate(
+    computeSharedResults(oldSummaries, previousBaseline),
+    previousBaseline.shared,
+  );
+  const resultsByIdentity = new Map(
+    previousBaseline.byIdentity.map((identityResults) => [
+      identityResults.identityHash,
+      identityResults,
+    ]),
   );
   for (const [i, { identityHash }] of reports.entries()) {
-    const earlier = latest.get(identityHash) ?? NO_RESULTS;
-    latest.set(identityHash, {
-      ...accumulate(preferCurrent(oldSummaries[i]!, earlier), earlier),
+    const earlierResults = resultsByIdentity.get(identityHash) ?? NO_RESULTS;
+    resultsByIdentity.set(identityHash, {
+      ...accumulate(preferCurrent(oldSummaries[i]!, earlierResults), earlierResults),
       identityHash,
     });
   }
-  const distance = (identityResults: CallSummary): number =>
-    Number(failsMore(identityResults, shared)) +
-    Number(identityResults.medianMs > 1.5 * shared.medianMs) +
-    Number(clientErrorShare(identityResults) > clientErrorShare(shared) + 0.1);
-  const byIdentity = [...latest.values()]
+  const outlierScore = (identityResults: CallSummary): number =>
+    Number(failsMore(identityResults, sharedResults)) +
+    Number(identityResults.medianMs > 1.5 * sharedResults.medianMs) +
+    Number(clientErrorShare(identityResults) > clientErrorShare(sharedResults) + 0.1);
+  const byIdentity = [...resultsByIdentity.values()]
     .filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN)
-    .sort((a, b) => distance(b) - distance(a) || b.requests - a.requests)
+    .sort((a, b) => outlierScore(b) - outlierScore(a) || b.requests - a.requests)
     .slice(0, BASELINE_IDENTITIES_MAX);
-  return { shared, byIdentity, identities };
+  return { shared: sharedResults, byIdentity, identities };
 }
 
 /**
@@ -122,23 +128,27 @@ export function updateBaseline(
  * its error rates have changed significantly. Merging enlarges the sample: the final step sends no
  * traffic to the old version, so one small, unusually good sample could otherwise block it forever.
  */
-function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
-  if (current === earlier || earlier.requests === 0) return current;
+function accumulate(currentResults: CallSummary, earlierResults: CallSummary): CallSummary {
+  if (currentResults === earlierResults || earlierResults.requests === 0) return currentResults;
   const hasChanged =
-    failsMore(current, earlier) ||
-    Math.max(deviance(current, earlier), clientErrorDeviance(current, earlier)) >=
-      SIGNIFICANT_DEVIANCE;
-  if (hasChanged) return current;
+    failsMore(currentResults, earlierResults) ||
+    Math.max(
+      deviance(currentResults, earlierResults),
+      clientErrorDeviance(currentResults, earlierResults),
+    ) >= SIGNIFICANT_DEVIANCE;
+  if (hasChanged) return currentResults;
   return {
-    requests: current.requests + earlier.requests,
-    failures: current.failures + earlier.failures,
-    clientErrors: current.clientErrors + earlier.clientErrors,
-    medianMs: current.medianMs,
+    requests: currentResults.requests + earlierResults.requests,
+    failures: currentResults.failures + earlierResults.failures,
+    clientErrors: currentResults.clientErrors + earlierResults.clientErrors,
+    medianMs: currentResults.medianMs,
   };
 }
 
-function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary {
-  return current.requests >= Math.min(RESPONSES_MIN, earlier.requests) ? current : earlier;
+function preferCurrent(currentResults: CallSummary, earlierResults: CallSummary): CallSummary {
+  return currentResults.requests >= Math.min(RESPONSES_MIN, earlierResults.requests)
+    ? currentResults
+    : earlierResults;
 }
 
 /**
@@ -149,17 +159,23 @@ function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary 
  */
 export function computeSharedResults(
   oldSummaries: readonly CallSummary[],
-  previous: Baseline,
+  previousBaseline: Baseline,
 ): CallSummary {
-  const active = oldSummaries.filter(({ requests }) => requests > 0);
+  const activeSummaries = oldSummaries.filter(({ requests }) => requests > 0);
   // Keep the previous results if too few callers report requests to the old version. At 100%
   // rollout, such a report can only be forged.
-  if (active.length < Math.min(oldSummaries.length, 3)) return previous.shared;
-  if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, previous.shared);
-  const cap = secondLargest(active.map(({ requests }) => requests));
-  const trimmed = (metric: (old: CallSummary) => number) => {
-    const all = active.map((old) => ({ value: metric(old), weight: Math.min(old.requests, cap) }));
-    const trimmedSamples = all.sort((a, b) => a.value - b.value).slice(all.length > 2 ? 1 : 0, -1);
+  if (activeSummaries.length < Math.min(oldSummaries.length, 3)) return previousBaseline.shared;
+  if (activeSummaries.length <= 1)
+    return preferCurrent(activeSummaries[0] ?? NO_RESULTS, previousBaseline.shared);
+  const weightCap = secondLargest(activeSummaries.map(({ requests }) => requests));
+  const computeTrimmedMean = (metric: (old: CallSummary) => number) => {
+    const allSamples = activeSummaries.map((old) => ({
+      value: metric(old),
+      weight: Math.min(old.requests, weightCap),
+    }));
+    const trimmedSamples = allSamples
+      .sort((a, b) => a.value - b.value)
+      .slice(allSamples.length > 2 ? 1 : 0, -1);
     const weight = sum(trimmedSamples.map((sample) => sample.weight));
     return {
       trimmedSamples,
@@ -167,20 +183,22 @@ export function computeSharedResults(
       mean: sum(trimmedSamples.map((sample) => sample.value * sample.weight)) / weight,
     };
   };
-  const { weight: requests, mean: failureRate } = trimmed((old) => old.failures / old.requests);
-  const medians = trimmed((old) => old.medianMs);
+  const { weight: requests, mean: failureRate } = computeTrimmedMean(
+    (old) => old.failures / old.requests,
+  );
+  const medians = computeTrimmedMean((old) => old.medianMs);
   let cumulativeWeight = 0;
-  const middle = medians.trimmedSamples.find(({ weight }) => {
+  const medianSample = medians.trimmedSamples.find(({ weight }) => {
     cumulativeWeight += weight;
     return cumulativeWeight >= medians.weight / 2;
   });
-  const current = {
+  const currentResults = {
     requests,
     failures: Math.round(failureRate * requests),
-    clientErrors: Math.round(trimmed(clientErrorShare).mean * requests),
-    medianMs: middle!.value,
+    clientErrors: Math.round(computeTrimmedMean(clientErrorShare).mean * requests),
+    medianMs: medianSample!.value,
   };
-  return preferCurrent(current, previous.shared);
+  return preferCurrent(currentResults, previousBaseline.shared);
 }
 
 /**
@@ -196,19 +214,23 @@ export interface Reference {
 }
 
 export function selectReference(
-  current: CallSummary,
-  earlier: CallSummary | undefined,
-  shared: CallSummary,
+  currentResults: CallSummary,
+  earlierResults: CallSummary | undefined,
+  sharedResults: CallSummary,
 ): Reference {
   const candidates =
-    current.requests >= RESPONSES_MIN ? [current] : [current, earlier ?? NO_RESULTS];
+    currentResults.requests >= RESPONSES_MIN
+      ? [currentResults]
+      : [currentResults, earlierResults ?? NO_RESULTS];
   const identityResults = candidates.filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN);
-  const main = identityResults.find(({ requests }) => requests >= RESPONSES_MIN) ?? shared;
+  const primaryReference =
+    identityResults.find(({ requests }) => requests >= RESPONSES_MIN) ?? sharedResults;
   // Use the worst of these results as the reference, so that a caller's own small sample can relax
   // the comparison but never tighten it.
-  const references = [main, ...identityResults].filter(({ requests }) => requests > 0);
+  const references = [primaryReference, ...identityResults].filter(({ requests }) => requests > 0);
   return {
-    counts: identityResults.find((sample) => failsMore(sample, main)) ?? main,
+    counts:
+      identityResults.find((sample) => failsMore(sample, primaryReference)) ?? primaryReference,
     clientErrorShare: Math.max(0, ...references.map(clientErrorShare)),
     medianMs:
       references.length === 0
@@ -238,9 +260,10 @@ function failsMore(a: CallCounts, b: CallCounts): boolean {
  * or 0 if the increase is within `FAILURE_RATIO_MAX`. If the old version has no failures, its
  * sample is assumed to have at least `RESPONSES_MIN` requests.
  */
-export function failureDeviance(newCounts: CallCounts, old: CallCounts): number {
-  const { failures } = old;
-  const requests = failures === 0 ? Math.max(old.requests, RESPONSES_MIN) : old.requests;
+export function failureDeviance(newCounts: CallCounts, oldCounts: CallCounts): number {
+  const { failures } = oldCounts;
+  const requests =
+    failures === 0 ? Math.max(oldCounts.requests, RESPONSES_MIN) : oldCounts.requests;
   const isMore = newCounts.failures * requests > FAILURE_RATIO_MAX * failures * newCounts.requests;
   return isMore ? deviance(newCounts, { requests, failures }) : 0;
 }
@@ -252,11 +275,12 @@ export function failureDeviance(newCounts: CallCounts, old: CallCounts): number 
  */
 export function deviance(a: CallCounts, b: CallCounts): number {
   const rate = (a.failures + b.failures) / (a.requests + b.requests);
-  const term = (observed: number, expected: number): number =>
+  const logLikelihoodTerm = (observed: number, expected: number): number =>
     observed <= 0 || expected <= 0 ? 0 : 2 * observed * Math.log(observed / expected);
-  const part = ({ requests, failures }: CallCounts): number =>
-    term(failures, requests * rate) + term(requests - failures, requests * (1 - rate));
-  return part(a) + part(b);
+  const sampleDeviance = ({ requests, failures }: CallCounts): number =>
+    logLikelihoodTerm(failures, requests * rate) +
+    logLikelihoodTerm(requests - failures, requests * (1 - rate));
+  return sampleDeviance(a) + sampleDeviance(b);
 }
 
 export function sum(values: readonly number[]): number {
@@ -288,8 +312,10 @@ const FIELD_NUMBER_MAX = 10 ** 15 - 1;
 /** Decodes a `rollout.baseline` value that has passed settings validation. */
 export function decodeBaseline(text: string): Baseline {
   const decode = (summary: string): CallSummary => {
-    const [requests = 0, failures = 0, clientErrors = 0, us = 0] = summary.split('/').map(Number);
-    return { requests, failures, clientErrors, medianMs: us / 1_000 };
+    const [requests = 0, failures = 0, clientErrors = 0, medianMicros = 0] = summary
+      .split('/')
+      .map(Number);
+    return { requests, failures, clientErrors, medianMs: medianMicros / 1_000 };
   };
   const [identities, shared, ...entries] = text.split(' ');
   const byIdentity = entries.map((entry) => {

@@ -104,35 +104,39 @@ export function evaluateStep(
   const samples = buildSamples(reports, options, hasManyIdentities);
   const pools = buildPools(samples, hasManyIdentities);
   const findProvenMetrics = (sample: Sample) =>
-    METRICS.filter((item) => isProven(sample, item, isWarm));
+    METRICS.filter((metric) => isProven(sample, metric, isWarm));
   // Raise the significance threshold with the number of callers, because one of many is more likely
   // to see bad results by chance (Bonferroni correction).
-  const allowance = 2 * Math.log(Math.max(1, samples.length));
-  const findSuspiciousMetrics = (sample: Sample, extra: number) =>
-    METRICS.filter((item) => isSuspicious(sample, item, extra));
+  const thresholdCorrection = 2 * Math.log(Math.max(1, samples.length));
+  const findSuspiciousMetrics = (sample: Sample, correction: number) =>
+    METRICS.filter((metric) => isSuspicious(sample, metric, correction));
 
-  const provenAlone = samples.map(findProvenMetrics).filter((metrics) => metrics.length > 0);
-  const proven = [
-    ...(provenAlone.length >= (hasManyIdentities ? 2 : 1) ? provenAlone.flat() : []),
+  const provenMetricsPerCaller = samples
+    .map(findProvenMetrics)
+    .filter((metrics) => metrics.length > 0);
+  const provenMetrics = [
+    ...(provenMetricsPerCaller.length >= (hasManyIdentities ? 2 : 1)
+      ? provenMetricsPerCaller.flat()
+      : []),
     ...METRICS.filter(
-      (item) => pools.length > 0 && pools.every((pool) => isProven(pool, item, isWarm)),
+      (metric) => pools.length > 0 && pools.every((pool) => isProven(pool, metric, isWarm)),
     ),
   ];
   const objections = samples
-    .map((sample) => findSuspiciousMetrics(sample, allowance))
+    .map((sample) => findSuspiciousMetrics(sample, thresholdCorrection))
     .filter((metrics) => metrics.length > 0);
   const suspiciousMetrics = [
     ...objections,
-    ...provenAlone,
+    ...provenMetricsPerCaller,
     ...pools.map((pool) => findSuspiciousMetrics(pool, 0)),
   ].flat();
-  const worse = METRICS.filter((item) =>
-    (proven.length > 0 ? proven : suspiciousMetrics).includes(item),
+  const worseMetrics = METRICS.filter((metric) =>
+    (provenMetrics.length > 0 ? provenMetrics : suspiciousMetrics).includes(metric),
   );
   const responses = countResponses(samples, hasManyIdentities);
-  const isHealthy = worse.length === 0 && responses >= RESPONSES_MIN;
-  const verdict = proven.length > 0 ? 'failing' : isHealthy ? 'healthy' : 'undecided';
-  return { verdict, worse, identities, objecting: objections.length, responses };
+  const isHealthy = worseMetrics.length === 0 && responses >= RESPONSES_MIN;
+  const verdict = provenMetrics.length > 0 ? 'failing' : isHealthy ? 'healthy' : 'undecided';
+  return { verdict, worse: worseMetrics, identities, objecting: objections.length, responses };
 }
 
 /**
@@ -185,14 +189,16 @@ function buildSamples(
 ): Sample[] {
   const { baseline, limits } = options;
   const oldSummaries = reports.map(({ old }) => summarize(old));
-  const shared = computeSharedResults(oldSummaries, baseline);
-  const earlier = reports.map(({ identityHash }) =>
+  const sharedResults = computeSharedResults(oldSummaries, baseline);
+  const earlierResults = reports.map(({ identityHash }) =>
     baseline.byIdentity.find((entry) => entry.identityHash === identityHash),
   );
-  const references = oldSummaries.map((old, i) => selectReference(old, earlier[i], shared));
-  const sharedReferenceCount = references.filter(({ counts }) => counts === shared).length;
+  const references = oldSummaries.map((old, i) =>
+    selectReference(old, earlierResults[i], sharedResults),
+  );
+  const sharedReferenceCount = references.filter(({ counts }) => counts === sharedResults).length;
   const movedErrors = oldSummaries.map((old, i) =>
-    movedClientErrors(old, earlier[i] ?? baseline.shared),
+    movedClientErrors(old, earlierResults[i] ?? baseline.shared),
   );
   return reports.map((report, i) => {
     const reference = references[i]!;
@@ -202,8 +208,8 @@ function buildSamples(
     // With only one or two caller identities, use the estimates of all of them, because a user who
     // gets 4xx responses may reach the two versions through different callers.
     const sources = hasManyIdentities ? [movedErrors[i]!] : movedErrors;
-    const certain = sum(sources.map((source) => source.certain));
-    const possible = sum(sources.map((source) => source.possible));
+    const certainMovedErrors = sum(sources.map((source) => source.certain));
+    const possibleMovedErrors = sum(sources.map((source) => source.possible));
     return {
       requests,
       failures,
@@ -216,10 +222,13 @@ function buildSamples(
       // If this caller sends no requests to the old version, it may be a single user who was moved
       // to the new one, so excuse as many of its 4xx responses as possible.
       movedClientErrors:
-        report.old.requests === 0 ? possible : Math.min(possible, certain + requests / 2),
+        report.old.requests === 0
+          ? possibleMovedErrors
+          : Math.min(possibleMovedErrors, certainMovedErrors + requests / 2),
       slow: countSlow(report.new, reference, limits),
       referenceRequests: counts.requests,
-      referencePart: counts === shared ? counts.requests / sharedReferenceCount : counts.requests,
+      referencePart:
+        counts === sharedResults ? counts.requests / sharedReferenceCount : counts.requests,
     };
   });
 }
@@ -230,14 +239,18 @@ function buildSamples(
  * version, so one user who gets only 404s could otherwise make a small canary look broken.
  * `certain` is the statistically significant drop, and `possible` adds the sampling error.
  */
-function movedClientErrors(old: CallSummary, before: CallSummary) {
-  const share = clientErrorShare(before);
-  if (share === 0 || old.requests === 0) return { certain: 0, possible: 0 };
-  const missing = share * old.requests - old.clientErrors;
-  const error =
-    old.requests * Math.sqrt(share * (1 - share) * (1 / old.requests + 1 / before.requests));
-  const margin = Math.sqrt(SUSPICIOUS_DEVIANCE) * error;
-  return { certain: missing >= margin ? missing : 0, possible: Math.max(0, missing + margin) };
+function movedClientErrors(oldResults: CallSummary, baselineResults: CallSummary) {
+  const share = clientErrorShare(baselineResults);
+  if (share === 0 || oldResults.requests === 0) return { certain: 0, possible: 0 };
+  const clientErrorDrop = share * oldResults.requests - oldResults.clientErrors;
+  const standardError =
+    oldResults.requests *
+    Math.sqrt(share * (1 - share) * (1 / oldResults.requests + 1 / baselineResults.requests));
+  const margin = Math.sqrt(SUSPICIOUS_DEVIANCE) * standardError;
+  return {
+    certain: clientErrorDrop >= margin ? clientErrorDrop : 0,
+    possible: Math.max(0, clientErrorDrop + margin),
+  };
 }
 
 function countSlow({ times }: CallResults, { medianMs }: Reference, limits: RolloutLimits): number {
@@ -269,13 +282,14 @@ function countAtOrAbove({ steps, maxUs }: CallTimesRow, limitMs: number): number
 function buildPools(samples: readonly Sample[], hasManyIdentities: boolean): readonly Sample[] {
   if (samples.length < 2) return [];
   if (!hasManyIdentities) return [addSample(samples[0]!, samples[1]!, 1)];
-  const cap = secondLargest(samples.map(({ requests }) => requests));
-  const getWeight = ({ requests }: Sample): number => (requests > cap ? cap / requests : 1);
-  const combined = samples.reduce(
+  const requestCap = secondLargest(samples.map(({ requests }) => requests));
+  const getWeight = ({ requests }: Sample): number =>
+    requests > requestCap ? requestCap / requests : 1;
+  const combinedSample = samples.reduce(
     (pool, sample) => addSample(pool, sample, getWeight(sample)),
     EMPTY_SAMPLE,
   );
-  return samples.map((sample) => addSample(combined, sample, -getWeight(sample)));
+  return samples.map((sample) => addSample(combinedSample, sample, -getWeight(sample)));
 }
 
 const EMPTY_SAMPLE: Sample = {
@@ -308,20 +322,20 @@ function addSample(pool: Sample, sample: Sample, weight: number): Sample {
   };
 }
 
-function isSuspicious(sample: Sample, metric: Metric, allowance: number): boolean {
+function isSuspicious(sample: Sample, metric: Metric, thresholdCorrection: number): boolean {
   const { requests, failures, clientErrors, clientErrorLimit, slow } = sample;
   if (metric === 'failures') {
     const isFrequent =
       failures >= SUSPICIOUS_COUNT_MIN && failures >= FEW_FAILURES_RATE_MIN * requests;
     if (!isFrequent && failures < PROVEN_FAILURES_MIN) return false;
-    return failureEvidence(sample) >= SUSPICIOUS_DEVIANCE + allowance;
+    return failureEvidence(sample) >= SUSPICIOUS_DEVIANCE + thresholdCorrection;
   }
   const [count, limit] =
     metric === 'latency' ? [slow, requests / 2] : [clientErrors, clientErrorLimit];
   return (
     count >= SUSPICIOUS_COUNT_MIN &&
     count >= limit &&
-    excessEvidence(sample, count, limit) >= allowance
+    excessEvidence(sample, count, limit) >= thresholdCorrection
   );
 }
 
@@ -355,6 +369,6 @@ function excessEvidence(
 ): number {
   if (count <= limit) return 0;
   const size = Math.max(referenceRequests, RESPONSES_MIN);
-  const atLimit = { requests: size, failures: (size * limit) / requests };
-  return deviance({ requests, failures: count }, atLimit);
+  const countsAtLimit = { requests: size, failures: (size * limit) / requests };
+  return deviance({ requests, failures: count }, countsAtLimit);
 }

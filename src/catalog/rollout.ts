@@ -190,11 +190,11 @@ function describeRollback(
   reports: readonly SplitReport[],
 ): string {
   const totals = sumReports(reports);
-  const old =
+  const oldVersionText =
     totals.old.requests >= Math.min(RESPONSES_MIN, baseline.shared.requests)
       ? `old version: ${describeResults(totals.old)}`
       : `old version before this step: ${describeResults(baseline.shared)}`;
-  return `it ${describeRegressions(worse)}: ${describeResults(totals.new)}; ${old}`;
+  return `it ${describeRegressions(worse)}: ${describeResults(totals.new)}; ${oldVersionText}`;
 }
 
 /** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
@@ -202,6 +202,6 @@ function describeResults({ requests, failures, clientErrors, medianMs }: CallSum
   if (requests === 0) return 'no calls';
   const round = (value: number) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
   const percent = (count: number) => `${round((100 * count) / requests)} %`;
-  const failed = `${failures} of ${requests} calls failed (${percent(failures)})`;
-  return `${failed}, ${percent(clientErrors)} 4xx, median ${round(medianMs)} ms`;
+  const failureText = `${failures} of ${requests} calls failed (${percent(failures)})`;
+  return `${failureText}, ${percent(clientErrors)} 4xx, median ${round(medianMs)} ms`;
 }

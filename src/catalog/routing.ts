@@ -63,10 +63,10 @@ export interface Route<T> {
  * gets that version regardless of the split.
  */
 export function route<T extends Routable>(instances: readonly T[], split?: Split): Route<T> {
-  const available = availableInstances(instances);
-  if (split === undefined) return { endpoints: withoutZeroWeights(available) };
+  const usableInstances = availableInstances(instances);
+  if (split === undefined) return { endpoints: withoutZeroWeights(usableInstances) };
   const isShared = split.weight > 0 && split.weight < PERCENT;
-  const candidates = isShared ? withoutZeroWeights(available) : available;
+  const candidates = isShared ? withoutZeroWeights(usableInstances) : usableInstances;
   const sides = {
     old: candidates.filter((instance) => getSide(instance, split) === 'old'),
     new: candidates.filter((instance) => getSide(instance, split) === 'new'),
@@ -89,11 +89,12 @@ export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
   if (instances.every(isHealthy)) return instances;
-  const up = instances.filter(isRoutable);
-  const current = up.filter(({ restored }) => restored !== true);
-  return countInstances(current) * PERCENT >= RESTORED_UNTIL_PERCENT * countInstances(up)
-    ? current
-    : up;
+  const upInstances = instances.filter(isRoutable);
+  const nonRestoredInstances = upInstances.filter(({ restored }) => restored !== true);
+  return countInstances(nonRestoredInstances) * PERCENT >=
+    RESTORED_UNTIL_PERCENT * countInstances(upInstances)
+    ? nonRestoredInstances
+    : upInstances;
 }
 
 function countInstances(instances: readonly Routable[]): number {
@@ -149,22 +150,24 @@ export function effectiveInstances<T extends Routable>(
   split: Split | undefined,
   { maxWeight = WEIGHT_MAX, includeIdle = false }: WeightFormat = {},
 ): readonly T[] {
-  const routed = route(instances, split);
-  const { endpoints, sides } = routed;
+  const routeResult = route(instances, split);
+  const { endpoints, sides } = routeResult;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
-  const idle = maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : routed.idle;
+  const idleSide =
+    maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : routeResult.idle;
   const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
-  const isActive = (instance: T) => idle === undefined || getSide(instance, split!) !== idle;
-  const selected = new Set(endpoints.filter(isActive));
+  const isActive = (instance: T) =>
+    idleSide === undefined || getSide(instance, split!) !== idleSide;
+  const selectedEndpoints = new Set(endpoints.filter(isActive));
   return instances
     .filter((instance) => includeIdle || isActive(instance))
     .map((instance) => {
       if (instance.state !== 'UP') return instance;
-      const weight = selected.has(instance) ? getWeight(instance) : 0;
+      const weight = selectedEndpoints.has(instance) ? getWeight(instance) : 0;
       return weight === instance.weight ? instance : { ...instance, weight };
     });
 }
@@ -209,23 +212,23 @@ function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | u
  */
 function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeight: number) {
   const scale = (side: readonly T[], percent: number) => {
-    let [sum, largest] = [0, 0];
+    let [sum, largestWeight] = [0, 0];
     for (const { weight } of side) {
       sum += weight || 1;
-      largest = Math.max(largest, weight || 1);
+      largestWeight = Math.max(largestWeight, weight || 1);
     }
     // Dividing the weight first keeps the result finite for tiny weights.
     const computeShare = (weight: number) => (weight / sum) * percent;
-    return { computeShare, largest: computeShare(largest) };
+    return { computeShare, largest: computeShare(largestWeight) };
   };
   const scales = {
     old: scale(sides.old, PERCENT - split.weight),
     new: scale(sides.new, split.weight),
   };
-  const largest = Math.max(scales.old.largest, scales.new.largest);
+  const largestShare = Math.max(scales.old.largest, scales.new.largest);
   return (instance: T): number => {
     const share = scales[getSide(instance, split)].computeShare(instance.weight || 1);
-    return Math.max(1, Math.round((share / largest) * maxWeight));
+    return Math.max(1, Math.round((share / largestShare) * maxWeight));
   };
 }
 
@@ -240,12 +243,12 @@ export function getEffectiveInstances(
 ): readonly Instance[] {
   const cache = getFilterCache(instances);
   const key = toFilterKey(filter);
-  const cached = cache.get(key);
-  if (cached !== undefined) return cached;
-  const matching =
+  const cachedInstances = cache.get(key);
+  if (cachedInstances !== undefined) return cachedInstances;
+  const matchingInstances =
     key === '' ? instances : instances.filter((instance) => matchesFilter(instance, filter));
-  const effective = effectiveInstances(matching, parseSplit(settings));
+  const routedInstances = effectiveInstances(matchingInstances, parseSplit(settings));
   if (cache.size >= CACHED_FILTERS_MAX) cache.clear();
-  cache.set(key, effective);
-  return effective;
+  cache.set(key, routedInstances);
+  return routedInstances;
 }

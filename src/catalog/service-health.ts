@@ -54,11 +54,14 @@ export interface HealthInput {
 export function evaluateHealth(input: HealthInput): ServiceHealth {
   // Ignore recently lost instances if the service has an expected instance count. Health then
   // depends only on how many instances are UP now.
-  const lost = input.expected > 0 ? 0 : input.lost;
-  const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({ ...input, lost });
+  const lostCount = input.expected > 0 ? 0 : input.lost;
+  const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({
+    ...input,
+    lost: lostCount,
+  });
   const { requests, failures } = input.calls;
   const failedShare = requests === 0 ? 0 : failures / requests;
-  return { health: HEALTH_REASONS[reason], reason, lost, failedShare };
+  return { health: HEALTH_REASONS[reason], reason, lost: lostCount, failedShare };
 }
 
 export function areCallsFailing({ requests, failures, windowMs }: CallWindow): boolean {
@@ -76,9 +79,9 @@ function reasonWithNoneUp(input: HealthInput): HealthReason {
 }
 
 function reasonWithSomeUp({ up, down, suspect, expected, lost, calls }: HealthInput): HealthReason {
-  const failed = down + suspect + lost;
+  const failedCount = down + suspect + lost;
   const isMostMissing =
-    expected > 0 ? 2 * up < expected : failed >= MOST_MISSING_MIN && up < failed;
+    expected > 0 ? 2 * up < expected : failedCount >= MOST_MISSING_MIN && up < failedCount;
   if (isMostMissing) return 'most_missing';
   if (areCallsFailing(calls)) return 'calls_failing';
   if (suspect > 0) return 'suspects';

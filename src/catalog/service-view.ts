@@ -77,12 +77,14 @@ export class ServiceView {
 
   replaceWith(snapshot: InstanceSnapshot): InstanceChange[] {
     const { instances, revision, clusterEpoch = '' } = snapshot;
-    const before = this.#list;
+    const previousList = this.#list;
     this.#clusterEpoch = clusterEpoch;
-    const matching = instances.filter((instance) => matchesFilter(instance, this.#filter));
-    this.#list = new InstanceList(matching.map((instance) => this.#tagWithCluster(instance)));
+    const matchingInstances = instances.filter((instance) => matchesFilter(instance, this.#filter));
+    this.#list = new InstanceList(
+      matchingInstances.map((instance) => this.#tagWithCluster(instance)),
+    );
     this.#revision = revision;
-    return diffInstanceLists(before, this.#list, revision);
+    return diffInstanceLists(previousList, this.#list, revision);
   }
 
   /** Applies the changes of one revision, unless the view already contains them. */
@@ -99,13 +101,13 @@ export class ServiceView {
 
   #applyOne({ type, path, node, cause }: NodeChange, revision: number): InstanceChange | undefined {
     const id = lastPathSegment(path);
-    const decoded = type === 'deleted' ? undefined : decodeInstance(node);
+    const decodedInstance = type === 'deleted' ? undefined : decodeInstance(node);
     const transition = {
       type,
       cause,
       revision,
       before: this.#list.get(id),
-      current: this.#tagWithCluster(decoded),
+      current: this.#tagWithCluster(decodedInstance),
     };
     const change = classifyChange(transition, this.#filter);
     if (change === undefined) return undefined;
@@ -123,22 +125,22 @@ export class ServiceView {
 }
 
 function diffInstanceLists(
-  before: InstanceList,
-  after: InstanceList,
+  previousList: InstanceList,
+  newList: InstanceList,
   revision: number,
 ): InstanceChange[] {
   const changes: InstanceChange[] = [];
-  for (const instance of before.instances) {
-    const current = after.get(instance.id);
-    if (isSameRegistration(instance, current)) continue;
-    const leaveRevision = current?.createRevision ?? revision;
+  for (const instance of previousList.instances) {
+    const currentInstance = newList.get(instance.id);
+    if (isSameRegistration(instance, currentInstance)) continue;
+    const leaveRevision = currentInstance?.createRevision ?? revision;
     changes.push({ type: 'leave', instance, revision: leaveRevision, reason: 'unknown' });
   }
-  for (const instance of after.instances) {
-    const old = before.get(instance.id);
-    if (!isSameRegistration(instance, old)) {
+  for (const instance of newList.instances) {
+    const previousInstance = previousList.get(instance.id);
+    if (!isSameRegistration(instance, previousInstance)) {
       changes.push({ type: 'join', instance, revision: instance.createRevision });
-    } else if (old!.revision !== instance.revision) {
+    } else if (previousInstance!.revision !== instance.revision) {
       changes.push({ type: 'change', instance, revision: instance.revision });
     }
   }
@@ -243,11 +245,11 @@ export class InstanceList {
    * appended, which is normally its sorted position.
    */
   set(instance: Instance): void {
-    const before = this.#byId.get(instance.id);
+    const previousInstance = this.#byId.get(instance.id);
     this.#byId.set(instance.id, instance);
     this.#list = undefined;
-    if (isSameRegistration(instance, before)) return;
-    const isLast = before === undefined && !isBefore(instance, this.#newest);
+    if (isSameRegistration(instance, previousInstance)) return;
+    const isLast = previousInstance === undefined && !isBefore(instance, this.#newest);
     this.#isInOrder &&= isLast;
     if (isLast) this.#newest = instance;
   }

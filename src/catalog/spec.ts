@@ -28,10 +28,10 @@ export type PartialSpec = Pick<InstanceSpec, RequiredField> & {
   readonly [K in Exclude<keyof InstanceSpec, RequiredField>]?: InstanceSpec[K] | undefined;
 };
 
-export function applySpecDefaults(partial: PartialSpec): InstanceSpec {
-  const { service, id, port, registeredAt = 0 } = partial;
+export function applySpecDefaults(partialSpec: PartialSpec): InstanceSpec {
+  const { service, id, port, registeredAt = 0 } = partialSpec;
   const fields = mapRegistrationFields(
-    (name) => partial[name] ?? FIELD_DEFAULTS[name],
+    (name) => partialSpec[name] ?? FIELD_DEFAULTS[name],
   ) as RegistrationFields;
   return { service, id, port, ...fields, registeredAt };
 }

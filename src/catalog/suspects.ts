@@ -38,8 +38,8 @@ export function selectSuspects<S extends Suspect>(
   policy: SuspectPolicy,
 ): readonly S[] {
   const { split, minimumHealthy } = policy;
-  const healthy = countHealthy(instances, policy);
-  const up = suspects.filter(({ state }) => state === 'UP');
+  const healthyCounts = countHealthy(instances, policy);
+  const upSuspects = suspects.filter(({ state }) => state === 'UP');
   const select = (candidates: readonly S[], healthyCount: number): readonly S[] => {
     const total = healthyCount + candidates.length;
     if (healthyCount * PERCENT < minimumHealthy * total) return candidates;
@@ -47,18 +47,22 @@ export function selectSuspects<S extends Suspect>(
     const burst = findBurstSuspects(suspects);
     return candidates.filter((suspect) => burst.has(suspect));
   };
-  if (split === undefined) return select(up, healthy.old);
+  if (split === undefined) return select(upSuspects, healthyCounts.old);
   const selectSide = (side: Side): readonly S[] =>
     select(
-      up.filter((suspect) => getSide(suspect, split) === side),
-      healthy[side],
+      upSuspects.filter((suspect) => getSide(suspect, split) === side),
+      healthyCounts[side],
     );
   // A new version without a healthy instance falls back to the old one.
-  if (healthy.new === 0 && healthy.old > 0) return selectSide('old');
-  if (split.weight > 0 && split.weight < PERCENT) return select(up, healthy.old + healthy.new);
-  const [active, idle] = split.weight === 0 ? (['old', 'new'] as const) : (['new', 'old'] as const);
-  const served = selectSide(active);
-  return served.length > 0 || healthy[active] > 0 ? served : selectSide(idle);
+  if (healthyCounts.new === 0 && healthyCounts.old > 0) return selectSide('old');
+  if (split.weight > 0 && split.weight < PERCENT)
+    return select(upSuspects, healthyCounts.old + healthyCounts.new);
+  const [activeSide, idleSide] =
+    split.weight === 0 ? (['old', 'new'] as const) : (['new', 'old'] as const);
+  const servedSuspects = selectSide(activeSide);
+  return servedSuspects.length > 0 || healthyCounts[activeSide] > 0
+    ? servedSuspects
+    : selectSide(idleSide);
 }
 
 /**
@@ -70,13 +74,18 @@ function countHealthy(
   instances: Iterable<InstanceSummary>,
   { split, minimumHealthy }: SuspectPolicy,
 ) {
-  const healthy: Record<Side, number> = { old: 0, new: 0 };
+  const healthyCounts: Record<Side, number> = { old: 0, new: 0 };
   for (const instance of instances) {
     if (!isHealthy(instance)) continue;
-    healthy[split === undefined ? 'old' : getSide(instance, split)]++;
-    if (minimumHealthy === 0 && healthy.old > 0 && (split === undefined || healthy.new > 0)) break;
+    healthyCounts[split === undefined ? 'old' : getSide(instance, split)]++;
+    if (
+      minimumHealthy === 0 &&
+      healthyCounts.old > 0 &&
+      (split === undefined || healthyCounts.new > 0)
+    )
+      break;
   }
-  return healthy;
+  return healthyCounts;
 }
 
 /**
@@ -84,12 +93,16 @@ function countHealthy(
  * `SUSPECT_BURST_WINDOW_MS`.
  */
 function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
-  const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
+  const sortedSuspects = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
   const burstSuspects = new Set<S>();
-  for (let end = SUSPECT_BURST_MIN; end <= sorted.length; end++) {
+  for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {
     const start = end - SUSPECT_BURST_MIN;
-    if (sorted[end - 1]!.timedOutAt - sorted[start]!.timedOutAt > SUSPECT_BURST_WINDOW_MS) continue;
-    for (let i = start; i < end; i++) burstSuspects.add(sorted[i]!);
+    if (
+      sortedSuspects[end - 1]!.timedOutAt - sortedSuspects[start]!.timedOutAt >
+      SUSPECT_BURST_WINDOW_MS
+    )
+      continue;
+    for (let i = start; i < end; i++) burstSuspects.add(sortedSuspects[i]!);
   }
   return burstSuspects;
 }

@@ -28,18 +28,20 @@ export async function readClusterStatus(
   client: api.Client,
   options: api.MemberCallOptions = {},
 ): Promise<ClusterStatus> {
-  const first = await client.status(options);
+  const connectedStatus = await client.status(options);
   const memberList = await client.members(options);
-  const rows = await Promise.all(memberList.map((member) => inspectMember(client, member, first)));
+  const rows = await Promise.all(
+    memberList.map((member) => inspectMember(client, member, connectedStatus)),
+  );
   const statuses = rows.flatMap(({ view }) => view ?? []);
   // Prefer the status of a member that has a quorum, since a partitioned member has stale
   // information. If several have a quorum, use the one with the highest Raft term.
-  const [reference = first] = [first, ...statuses]
+  const [reference = connectedStatus] = [connectedStatus, ...statuses]
     .filter(({ hasQuorum }) => hasQuorum)
     .sort((a, b) => b.term - a.term);
   const { leader } = reference;
   const reporterName = leader ?? reference.name;
-  if (reporterName === first.name) return { reference, members: rows };
+  if (reporterName === connectedStatus.name) return { reference, members: rows };
   // Ask the leader for the member list, because it knows best which members follow it. A follower
   // may be unable to reach a member that the leader can reach.
   const reportedMembers = await callMember(
@@ -77,7 +79,7 @@ export async function callMember<Result>(
 async function inspectMember(
   client: api.Client,
   member: api.MemberSummary,
-  first: api.MemberStatusView,
+  connectedStatus: api.MemberStatusView,
 ): Promise<MemberView> {
   const fetchStatus = async (options: api.MemberCallOptions) => {
     const sentAt = Date.now();
@@ -86,36 +88,42 @@ async function inspectMember(
     return { view, clock: { aheadMs: view.time - sentAt - withinMs, withinMs } };
   };
   const { name, address: endpoint } = member;
-  const row = { member, reportedBy: first.name };
-  const forwarded = fetchStatus({ member: name, timeoutMs: FORWARDED_TIMEOUT_MS }).catch(
+  const row = { member, reportedBy: connectedStatus.name };
+  const forwardedStatus = fetchStatus({ member: name, timeoutMs: FORWARDED_TIMEOUT_MS }).catch(
     () => undefined,
   );
   // This member has just responded, even if only through a forwarded port, so it is reachable.
-  if (name === first.name)
-    return { ...row, clock: undefined, view: first, ...(await forwarded), reachability: 'yes' };
-  const [reported, direct] = await Promise.all([
-    forwarded,
+  if (name === connectedStatus.name)
+    return {
+      ...row,
+      clock: undefined,
+      view: connectedStatus,
+      ...(await forwardedStatus),
+      reachability: 'yes',
+    };
+  const [forwardedReport, directResult] = await Promise.all([
+    forwardedStatus,
     fetchStatus({ endpoint, timeoutMs: MEMBER_TIMEOUT_MS }).catch((error: unknown) =>
       toReachability(error),
     ),
   ]);
-  if (typeof direct === 'string')
-    return { ...row, ...toSelfReport(reported), reachability: direct };
-  const { clusterId } = direct.view;
-  if (clusterId !== first.clusterId)
+  if (typeof directResult === 'string')
+    return { ...row, ...toSelfReport(forwardedReport), reachability: directResult };
+  const { clusterId } = directResult.view;
+  if (clusterId !== connectedStatus.clusterId)
     return {
       ...row,
-      ...toSelfReport(reported),
+      ...toSelfReport(forwardedReport),
       reachability: 'another cluster',
       otherClusterId: clusterId,
     };
-  return { ...row, ...toSelfReport(reported ?? direct), reachability: 'yes' };
+  return { ...row, ...toSelfReport(forwardedReport ?? directResult), reachability: 'yes' };
 }
 
 type SelfReport = Pick<MemberView, 'view' | 'clock'>;
 
-const toSelfReport = (reported: SelfReport | undefined): SelfReport =>
-  reported ?? { view: undefined, clock: undefined };
+const toSelfReport = (report: SelfReport | undefined): SelfReport =>
+  report ?? { view: undefined, clock: undefined };
 
 /** Classifies a failed direct request. A member that rejects the request is running. */
 function toReachability(error: unknown): Reachability {
@@ -138,7 +146,7 @@ export async function callEachMember<Result extends object>(
   call: (options: api.MemberCallOptions) => Promise<Result>,
 ): Promise<MemberResponses<Result>> {
   const members = await client.members();
-  const all = await Promise.all(
+  const outcomes = await Promise.all(
     members.map((member) =>
       callMember(member, call).then(
         (response) => ({ response }),
@@ -146,8 +154,10 @@ export async function callEachMember<Result extends object>(
       ),
     ),
   );
-  const responses = all.flatMap((outcome) => ('response' in outcome ? [outcome.response] : []));
-  const failures = all.flatMap((outcome) => ('error' in outcome ? [outcome] : []));
+  const responses = outcomes.flatMap((outcome) =>
+    'response' in outcome ? [outcome.response] : [],
+  );
+  const failures = outcomes.flatMap((outcome) => ('error' in outcome ? [outcome] : []));
   if (responses.length === 0 && failures[0] !== undefined) throw failures[0].error;
   return {
     responses,
@@ -262,7 +272,7 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
 export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
   if (!hasQuorum) return undefined;
   return client.services().then(
-    (all) => all.filter(({ health }) => health !== 'healthy').sort(compareHealth),
+    (services) => services.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     () => undefined,
   );
 }

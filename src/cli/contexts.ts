@@ -44,8 +44,8 @@ function contextFile(): string {
 function readContexts(): Contexts {
   const path = contextFile();
   try {
-    const parsed: unknown = JSON.parse(readFileSync(path, 'utf8'));
-    if (typeof parsed === 'object' && parsed !== null) return parsed as Contexts;
+    const parsedJson: unknown = JSON.parse(readFileSync(path, 'utf8'));
+    if (typeof parsedJson === 'object' && parsedJson !== null) return parsedJson as Contexts;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
   }
@@ -108,10 +108,10 @@ export function addContext(program: Command): void {
     'context',
     'manage named contexts: endpoints and credentials of clusters',
   );
-  const add: Command = group
+  const addCommand: Command = group
     .child('add', 'save the given endpoints and credentials as a context')
     .argument('<name>', 'name to use with `rollcall --context <name>`')
-    .action((name: string) => saveContext(name, getExplicitEndpoints(add)))
+    .action((name: string) => saveContext(name, getExplicitEndpoints(addCommand)))
     .examples([
       [
         'prod --endpoints r1:8655,r2:8655 --ca ca.crt --token-file token',
@@ -147,8 +147,8 @@ async function saveContext(name: string, endpoints: readonly string[] | undefine
 }
 
 async function removeContext(name: string): Promise<void> {
-  const { [name]: removed, ...remaining } = readContexts();
-  if (removed === undefined) throw createUnknownContextError(name, remaining);
-  await writeContexts(remaining);
+  const { [name]: removedContext, ...remainingContexts } = readContexts();
+  if (removedContext === undefined) throw createUnknownContextError(name, remainingContexts);
+  await writeContexts(remainingContexts);
   printText(`context ${name} removed`);
 }

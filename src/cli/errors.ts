@@ -194,10 +194,10 @@ export function describeCause(error: unknown): string | undefined {
 function findSystemError(error: unknown): NodeJS.ErrnoException | undefined {
   if (!(error instanceof Error)) return undefined;
   // An AggregateError has one error per address that was tried. Use the first.
-  const inner = error instanceof AggregateError ? error.errors[0] : error.cause;
+  const innerError = error instanceof AggregateError ? error.errors[0] : error.cause;
   const { code } = error as NodeJS.ErrnoException;
   const isSystemError = typeof code === 'string' && /^E[A-Z0-9]+$|^UND_ERR_/.test(code);
-  return findSystemError(inner) ?? (isSystemError ? error : undefined);
+  return findSystemError(innerError) ?? (isSystemError ? error : undefined);
 }
 
 /**

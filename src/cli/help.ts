@@ -17,8 +17,10 @@ export function normalizeHelpCommand(args: readonly string[]): string[] {
 }
 
 export function hasHelpFlag(args: readonly string[]): boolean {
-  const end = args.indexOf('--');
-  return args.slice(0, end < 0 ? undefined : end).some((word) => HELP_FLAGS.has(word));
+  const doubleDashIndex = args.indexOf('--');
+  return args
+    .slice(0, doubleDashIndex < 0 ? undefined : doubleDashIndex)
+    .some((word) => HELP_FLAGS.has(word));
 }
 
 /**
@@ -50,7 +52,7 @@ export function validateHelpArgs(program: Command, args: readonly string[]): voi
 export const LIST = 'list';
 
 const findListSubcommand = (command: Command): Command | undefined =>
-  command.commands.find((child) => child.name() === LIST);
+  command.commands.find((subcommand) => subcommand.name() === LIST);
 
 /**
  * Returns the options that a command accepts. A group also accepts those of its `list` subcommand.
@@ -69,12 +71,12 @@ export function getVisibleOptions(command: Command): Option[] {
 }
 
 export function resolveSubcommand(parent: Command, name: string): Command {
-  const found = parent.commands.find((child) => child.name() === name);
-  if (found !== undefined) return found;
+  const matchedCommand = parent.commands.find((subcommand) => subcommand.name() === name);
+  if (matchedCommand !== undefined) return matchedCommand;
   const names = parent
     .createHelp()
     .visibleCommands(parent)
-    .map((child) => child.name());
+    .map((subcommand) => subcommand.name());
   const suggestion = formatDidYouMean(findSimilarNames(name, names));
   const parentName = parent.parent === null ? 'rollcall' : `rollcall ${parent.name()}`;
   throw new UsageError(
@@ -89,12 +91,16 @@ export function resolveSubcommand(parent: Command, name: string): Command {
  */
 function resolveOption(command: Command, word: string): Option {
   const flag = word.startsWith('--') ? word.split('=', 1)[0]! : word.slice(0, 2);
-  const all: Option[] = [];
-  for (let current: Command | null = command; current !== null; current = current.parent)
-    all.push(...getOptions(current));
-  const found = all.find(({ long, short }) => long === flag || short === flag);
-  if (found !== undefined) return found;
-  const names = all.filter(({ hidden }) => !hidden).flatMap(({ long }) => long ?? []);
+  const allOptions: Option[] = [];
+  for (
+    let currentCommand: Command | null = command;
+    currentCommand !== null;
+    currentCommand = currentCommand.parent
+  )
+    allOptions.push(...getOptions(currentCommand));
+  const matchedOption = allOptions.find(({ long, short }) => long === flag || short === flag);
+  if (matchedOption !== undefined) return matchedOption;
+  const names = allOptions.filter(({ hidden }) => !hidden).flatMap(({ long }) => long ?? []);
   const suggestion = formatDidYouMean(findSimilarNames(flag, names));
   throw new UsageError(
     `unknown option '${flag}'${suggestion}`,
@@ -134,28 +140,31 @@ const OPTIONS_MAX = 6;
  */
 export class ShortHelp extends Help {
   override visibleCommands(command: Command): Command[] {
-    const all = super.visibleCommands(command);
-    return command.parent === null ? all.filter((child) => COMMON_COMMANDS.has(child.name())) : all;
+    const allCommands = super.visibleCommands(command);
+    return command.parent === null
+      ? allCommands.filter((subcommand) => COMMON_COMMANDS.has(subcommand.name()))
+      : allCommands;
   }
 
   /** Returns the first few options; each command declares its most used ones first. */
   override visibleOptions(command: Command): Option[] {
-    const all = getVisibleOptions(command);
-    const topOptions = all.filter(({ long }) => long !== '--help').slice(0, OPTIONS_MAX);
-    return [...topOptions, ...all.filter(({ long }) => long === '--help')];
+    const allOptions = getVisibleOptions(command);
+    const topOptions = allOptions.filter(({ long }) => long !== '--help').slice(0, OPTIONS_MAX);
+    return [...topOptions, ...allOptions.filter(({ long }) => long === '--help')];
   }
 
   override formatHelp(command: Command, helper: Help): string {
     const fullHelp = new Help();
     const allCommands = fullHelp
       .visibleCommands(command)
-      .filter((child) => child.name() !== 'help');
-    const commands =
+      .filter((subcommand) => subcommand.name() !== 'help');
+    const hiddenCommandCount =
       command.parent === null ? allCommands.length - this.visibleCommands(command).length : 0;
-    const options = getVisibleOptions(command).length - this.visibleOptions(command).length;
+    const hiddenOptionCount =
+      getVisibleOptions(command).length - this.visibleOptions(command).length;
     const hiddenSummary = [
-      ...(commands > 0 ? [`${commands} more commands`] : []),
-      ...(options > 0 ? [`${options} more options`] : []),
+      ...(hiddenCommandCount > 0 ? [`${hiddenCommandCount} more commands`] : []),
+      ...(hiddenOptionCount > 0 ? [`${hiddenOptionCount} more options`] : []),
     ].join(' and ');
     const text = super.formatHelp(command, helper);
     return hiddenSummary === ''

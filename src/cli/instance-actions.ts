@@ -130,9 +130,9 @@ export async function computeImpact(
     const removedIds = new Set(
       names.filter((name) => name.service === service).map(({ id }) => id),
     );
-    const up = instances.filter(isHealthy);
-    const remaining = up.filter(({ id }) => !removedIds.has(id)).length;
-    impacts.push({ service, up: up.length, remaining, subscribers });
+    const healthyInstances = instances.filter(isHealthy);
+    const remainingCount = healthyInstances.filter(({ id }) => !removedIds.has(id)).length;
+    impacts.push({ service, up: healthyInstances.length, remaining: remainingCount, subscribers });
   }
   return impacts;
 }

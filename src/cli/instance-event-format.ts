@@ -91,7 +91,7 @@ export class InstanceEventFormatter {
     time: string,
   ): string {
     const { instance, revision } = event;
-    const before = this.knownInstances.get(instance.id);
+    const previousInstance = this.knownInstances.get(instance.id);
     if (event.type === 'leave') this.knownInstances.delete(instance.id);
     else this.knownInstances.set(instance.id, instance);
     const details =
@@ -99,7 +99,7 @@ export class InstanceEventFormatter {
         ? event.reason
         : event.type === 'join'
           ? formatAddressAndState(instance)
-          : describeChange(before, instance);
+          : describeChange(previousInstance, instance);
     return this.formatLine([time, event.type, this.formatName(instance), details], revision);
   }
 
@@ -127,23 +127,25 @@ function formatAddressAndState(instance: Instance): string {
 }
 
 /** Describes the differences between two versions of an instance, most significant first. */
-export function describeChange(before: Instance | undefined, after: Instance): string {
-  if (before === undefined) return formatAddressAndState(after);
+export function describeChange(oldInstance: Instance | undefined, newInstance: Instance): string {
+  if (oldInstance === undefined) return formatAddressAndState(newInstance);
   const parts: string[] = [];
-  if (getDisplayState(before) !== getDisplayState(after)) parts.push(getDisplayState(after));
-  if (formatAddress(before) !== formatAddress(after)) parts.push(formatAddress(after));
-  if (before.weight !== after.weight) parts.push(`weight ${after.weight}`);
-  if (before.zone !== after.zone) parts.push(`zone ${after.zone || 'none'}`);
-  if (before.protocol !== after.protocol) parts.push(after.protocol);
-  if (describeTags(before.tags) !== describeTags(after.tags)) {
-    parts.push(`tags ${describeTags(after.tags) || 'none'}`);
+  if (getDisplayState(oldInstance) !== getDisplayState(newInstance))
+    parts.push(getDisplayState(newInstance));
+  if (formatAddress(oldInstance) !== formatAddress(newInstance))
+    parts.push(formatAddress(newInstance));
+  if (oldInstance.weight !== newInstance.weight) parts.push(`weight ${newInstance.weight}`);
+  if (oldInstance.zone !== newInstance.zone) parts.push(`zone ${newInstance.zone || 'none'}`);
+  if (oldInstance.protocol !== newInstance.protocol) parts.push(newInstance.protocol);
+  if (describeTags(oldInstance.tags) !== describeTags(newInstance.tags)) {
+    parts.push(`tags ${describeTags(newInstance.tags) || 'none'}`);
   }
-  if (describeTags(before.ports) !== describeTags(after.ports)) {
-    parts.push(`ports ${describeTags(after.ports) || 'none'}`);
+  if (describeTags(oldInstance.ports) !== describeTags(newInstance.ports)) {
+    parts.push(`ports ${describeTags(newInstance.ports) || 'none'}`);
   }
-  if (parts.length === 0 && before.incarnation !== after.incarnation)
+  if (parts.length === 0 && oldInstance.incarnation !== newInstance.incarnation)
     parts.push('registered again');
-  return parts.join(', ') || getDisplayState(after);
+  return parts.join(', ') || getDisplayState(newInstance);
 }
 
 /**

@@ -67,10 +67,10 @@ export function toWatchEventJson(event: api.InstanceEvent): object | undefined {
 
 /** Returns an object with only the named fields, in the given order. */
 export function pick<From, Name extends keyof From>(
-  from: From,
+  source: From,
   ...names: Name[]
 ): Pick<From, Name> {
-  return Object.fromEntries(names.map((name) => [name, from[name]])) as Pick<From, Name>;
+  return Object.fromEntries(names.map((name) => [name, source[name]])) as Pick<From, Name>;
 }
 
 export function toIsoTime(time: number): string {
@@ -127,12 +127,12 @@ export function toStatJson(stat: NodeStat): object {
  * to its type.
  */
 export function toEventJson(event: TimelineEvent): object {
-  const common = {
+  const commonFields = {
     time: toIsoTime(event.time),
     type: getEventKind(event),
     text: describeEvent(event),
   };
-  return { ...common, ...getEventDetails(event) };
+  return { ...commonFields, ...getEventDetails(event) };
 }
 
 function getEventDetails(event: TimelineEvent): object {

@@ -102,9 +102,11 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
     ...compatProtocols.map((protocol) => `--${protocol}`),
     ...consulCheckFlags,
   ];
-  const start: StartupState = { isComplete: false, failedMember: undefined };
-  const children = plans.map((plan) => startChild(plan, extraFlags, { ...options, start }));
-  const closing = new AbortController();
+  const startup: StartupState = { isComplete: false, failedMember: undefined };
+  const children = plans.map((plan) =>
+    startChild(plan, extraFlags, { ...options, start: startup }),
+  );
+  const closeController = new AbortController();
   const members = plans.map((plan, i) => createLocalMember(plan, children[i]!, options.dataDir));
   return {
     members,
@@ -116,12 +118,12 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
       ]),
     ),
     ready: async (timeoutMs = READY_TIMEOUT_MS) => {
-      const isReady = await waitUntilAllReady(members, start, timeoutMs, closing.signal);
-      start.isComplete = true;
+      const isReady = await waitUntilAllReady(members, startup, timeoutMs, closeController.signal);
+      startup.isComplete = true;
       return isReady;
     },
     close: async () => {
-      closing.abort();
+      closeController.abort();
       await Promise.all(children.map((child) => child.stop()));
     },
   };
@@ -155,7 +157,7 @@ function startChild(
   options: LocalClusterOptions & { readonly start: StartupState },
 ): SupervisedProcess {
   const { name, ports } = plan;
-  const { start } = options;
+  const { start: startup } = options;
   const flags = {
     '--name': name,
     '--cluster': 'local',
@@ -172,8 +174,8 @@ function startChild(
     onErrorLine: (line) => options.onLog?.(line),
     onExit: (exitReason, restartInMs, exitCode) => {
       if (restartInMs === undefined) return;
-      if (!start.isComplete && exitCode !== null) {
-        start.failedMember ??= name;
+      if (!startup.isComplete && exitCode !== null) {
+        startup.failedMember ??= name;
         void child.stop();
         return;
       }
@@ -212,17 +214,17 @@ function createLocalMember(
 
 async function waitUntilAllReady(
   members: readonly LocalMember[],
-  start: Readonly<StartupState>,
+  startup: Readonly<StartupState>,
   timeoutMs: number,
-  closing: AbortSignal,
+  closeSignal: AbortSignal,
 ): Promise<boolean> {
   const deadline = performance.now() + timeoutMs;
   const pendingMembers = new Set(members);
-  while (!closing.aborted) {
+  while (!closeSignal.aborted) {
     for (const member of pendingMembers) if (await isReady(member)) pendingMembers.delete(member);
     if (pendingMembers.size === 0) return true;
-    if (start.failedMember !== undefined) {
-      const text = `member ${start.failedMember} could not start`;
+    if (startup.failedMember !== undefined) {
+      const text = `member ${startup.failedMember} could not start`;
       throw new Failure(text, 'see its log output above');
     }
     if (performance.now() > deadline) {
@@ -268,10 +270,10 @@ export interface LocalRun {
   readonly signal: AbortSignal;
 }
 
-export const describeDataDir = (data: string | undefined): string =>
-  data === undefined
+export const describeDataDir = (dataDir: string | undefined): string =>
+  dataDir === undefined
     ? 'Data in a temporary directory, removed on exit'
-    : `Data in ${resolve(data)}`;
+    : `Data in ${resolve(dataDir)}`;
 
 /**
  * Starts a local cluster, calls `use` once it is ready, and resolves after the cluster has been
@@ -279,7 +281,7 @@ export const describeDataDir = (data: string | undefined): string =>
  */
 export async function withLocalCluster(
   options: LocalRunOptions,
-  stop: AbortSignal,
+  stopSignal: AbortSignal,
   use: (run: LocalRun) => Promise<void>,
 ): Promise<void> {
   const { members, basePort, compatRequests } = options;
@@ -289,14 +291,14 @@ export async function withLocalCluster(
       ? { ports: {}, closed: [] }
       : await planCompatPorts(options, compatRequests);
   const dataDir = options.data === undefined ? createTempDir() : await openDataDir(options.data);
-  const start = performance.now();
+  const startMs = performance.now();
   const cluster = startLocalCluster({ ...options, compatPorts, dataDir });
   const file = await writeEndpointFile(process.cwd(), cluster.endpoints);
   try {
     if (file.warning !== undefined) options.onLog(file.warning);
-    const isReady = await Promise.race([cluster.ready(), waitForAbort(stop)]);
-    const readyInMs = performance.now() - start;
-    if (isReady) await use({ cluster, readyInMs, disabledNotes, signal: stop });
+    const isReady = await Promise.race([cluster.ready(), waitForAbort(stopSignal)]);
+    const readyInMs = performance.now() - startMs;
+    if (isReady) await use({ cluster, readyInMs, disabledNotes, signal: stopSignal });
   } finally {
     file.remove();
     await cluster.close();
@@ -447,9 +449,9 @@ export function planMembers(
     ({ clientDescription }) => clientDescription === undefined,
   );
   return Array.from({ length: count }, (_, i) => {
-    const base = basePort + i * MEMBER_PORT_STRIDE - BASE_PORT;
+    const portOffset = basePort + i * MEMBER_PORT_STRIDE - BASE_PORT;
     const ports = [
-      ...coreProtocols.map(({ name, port }) => [name, base + port] as const),
+      ...coreProtocols.map(({ name, port }) => [name, portOffset + port] as const),
       ...Object.entries(compatPorts).map(([name, firstPort]) => [name, firstPort + i] as const),
     ];
     return { name: `r${i + 1}`, ports: Object.fromEntries(ports) };
@@ -460,11 +462,11 @@ export function planMembers(
 export async function checkPortsFree(count: number, basePort: number): Promise<void> {
   const usedPort = await findUsedMemberPort(count, basePort);
   if (usedPort === undefined) return;
-  const free = await findFreeBasePort(count, basePort + BASE_PORT_STRIDE);
+  const freeBasePort = await findFreeBasePort(count, basePort + BASE_PORT_STRIDE);
   const hint =
-    free === undefined
+    freeBasePort === undefined
       ? 'stop the process that uses it'
-      : `stop the process that uses it, or: --base-port ${free}`;
+      : `stop the process that uses it, or: --base-port ${freeBasePort}`;
   throw new UsageError(`port ${usedPort} is in use`, hint);
 }
 
@@ -481,7 +483,7 @@ export type RequestedCompatPorts = Readonly<Record<string, number | true | undef
  */
 export async function planCompatPorts(
   { members, basePort }: { readonly members: number; readonly basePort: number },
-  requested: RequestedCompatPorts,
+  requestedPorts: RequestedCompatPorts,
 ) {
   /** The first member's port for each enabled protocol. */
   const ports: Record<string, number> = {};
@@ -494,12 +496,12 @@ export async function planCompatPorts(
   );
   const canOpen = async (port: number) =>
     !assignedPorts.has(port) && (await isFreeForTcpAndUdp(port));
-  const isRequested = ({ name }: ListenerDefinition) => requested[name] !== undefined;
+  const isRequested = ({ name }: ListenerDefinition) => requestedPorts[name] !== undefined;
   const requestedFirst = [...OPTIONAL_LISTENERS].sort(
     (a, b) => Number(isRequested(b)) - Number(isRequested(a)),
   );
   for (const { name, port, clientDescription } of requestedFirst) {
-    const requestedPort = requested[name];
+    const requestedPort = requestedPorts[name];
     const firstPort =
       typeof requestedPort === 'number' ? requestedPort : port + basePort - BASE_PORT;
     const usedPort = await findUnavailablePort(portRange(firstPort, members), canOpen);
@@ -528,26 +530,39 @@ export async function planCompatPorts(
 }
 
 async function findFreeCompatPort(
-  from: number,
+  requestedPort: number,
   members: number,
   canOpen: (port: number) => Promise<boolean>,
 ): Promise<number> {
   // Search above the requested port first, then wrap around to the lowest unprivileged port.
-  for (const start of [
-    Math.max(from, UNPRIVILEGED_PORT_MIN) + BASE_PORT_STRIDE,
+  for (const searchStartPort of [
+    Math.max(requestedPort, UNPRIVILEGED_PORT_MIN) + BASE_PORT_STRIDE,
     UNPRIVILEGED_PORT_MIN,
   ])
-    for (let free = start; free + members <= PORT_MAX; free += BASE_PORT_STRIDE)
-      if ((await findUnavailablePort(portRange(free, members), canOpen)) === undefined) return free;
+    for (
+      let candidatePort = searchStartPort;
+      candidatePort + members <= PORT_MAX;
+      candidatePort += BASE_PORT_STRIDE
+    )
+      if ((await findUnavailablePort(portRange(candidatePort, members), canOpen)) === undefined)
+        return candidatePort;
   throw new UsageError('no port is free', 'stop some programs that listen on this machine');
 }
 
 const portRange = (firstPort: number, count: number): number[] =>
   Array.from({ length: count }, (_, i) => firstPort + i);
 
-async function findFreeBasePort(count: number, from: number): Promise<number | undefined> {
-  for (let base = from; base + count * MEMBER_PORT_STRIDE <= PORT_MAX; base += BASE_PORT_STRIDE) {
-    if ((await findUsedMemberPort(count, base)) === undefined) return base;
+async function findFreeBasePort(
+  count: number,
+  searchStartPort: number,
+): Promise<number | undefined> {
+  for (
+    let candidateBasePort = searchStartPort;
+    candidateBasePort + count * MEMBER_PORT_STRIDE <= PORT_MAX;
+    candidateBasePort += BASE_PORT_STRIDE
+  ) {
+    if ((await findUsedMemberPort(count, candidateBasePort)) === undefined)
+      return candidateBasePort;
   }
   return undefined;
 }
@@ -562,8 +577,8 @@ async function findUnavailablePort(
   ports: readonly number[],
   isAvailable: (port: number) => Promise<boolean> = isFree,
 ): Promise<number | undefined> {
-  const free = await Promise.all(ports.map(isAvailable));
-  return ports.find((_, i) => !free[i]);
+  const isPortFree = await Promise.all(ports.map(isAvailable));
+  return ports.find((_, i) => !isPortFree[i]);
 }
 
 /**

@@ -220,10 +220,10 @@ export function renderTable<Row>(
   const header = columns.map((column, columnIndex) =>
     pad(column.title, widths[columnIndex]!, column.align),
   );
-  const body = cells.map((line, r) =>
+  const body = cells.map((line, rowIndex) =>
     columns.map((column, columnIndex) => {
       const text = pad(line[columnIndex]!, widths[columnIndex]!, column.align);
-      return column.paint === undefined ? text : column.paint(text, rows[r]!);
+      return column.paint === undefined ? text : column.paint(text, rows[rowIndex]!);
     }),
   );
   return [header, ...body].map((line) => line.join(COLUMN_GAP).trimEnd());
@@ -240,8 +240,8 @@ export function renderFields(fields: readonly (readonly [string, string])[]): st
  * cannot manipulate the terminal.
  */
 export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => {
-    return `\\u${c.codePointAt(0)!.toString(16).padStart(4, '0')}`;
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => {
+    return `\\u${character.codePointAt(0)!.toString(16).padStart(4, '0')}`;
   });
 }
 
@@ -265,9 +265,9 @@ export function printableError(text: string): string {
 
 /** Pads or truncates `text` to exactly `width` terminal columns. */
 export function pad(text: string, width: number, align?: 'right'): string {
-  const fitted = truncate(text, width);
-  const fill = ' '.repeat(width - displayWidth(fitted));
-  return align === 'right' ? fill + fitted : fitted + fill;
+  const truncatedText = truncate(text, width);
+  const fill = ' '.repeat(width - displayWidth(truncatedText));
+  return align === 'right' ? fill + truncatedText : truncatedText + fill;
 }
 
 const ZERO_WIDTH = /^\p{Mark}$/u;
@@ -316,10 +316,11 @@ function shrinkColumns(
     widths.reduce((sum, width) => sum + width + COLUMN_GAP.length, -COLUMN_GAP.length) -
     terminalWidth;
   while (excessWidth > 0) {
-    const widest = Math.max(...widths.filter((_, columnIndex) => canTruncate[columnIndex]));
-    if (widest <= COLUMN_WIDTH_MIN) return;
-    widths[widths.findIndex((width, columnIndex) => canTruncate[columnIndex] && width === widest)] =
-      widest - 1;
+    const maxColumnWidth = Math.max(...widths.filter((_, columnIndex) => canTruncate[columnIndex]));
+    if (maxColumnWidth <= COLUMN_WIDTH_MIN) return;
+    widths[
+      widths.findIndex((width, columnIndex) => canTruncate[columnIndex] && width === maxColumnWidth)
+    ] = maxColumnWidth - 1;
     excessWidth--;
   }
 }

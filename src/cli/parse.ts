@@ -123,18 +123,18 @@ export function parsePort(text: string, environment: NodeJS.ProcessEnv): number 
 type StringMap = Readonly<Record<string, string>>;
 
 /** Collects repeated `--tag key=value`. */
-export function parseTag(text: string, previous: StringMap = {}): Record<string, string> {
+export function parseTag(text: string, previousValues: StringMap = {}): Record<string, string> {
   const separatorIndex = text.indexOf('=');
   if (separatorIndex < 1) throw new InvalidArgumentError('Expected key=value.');
-  return { ...previous, [text.slice(0, separatorIndex)]: text.slice(separatorIndex + 1) };
+  return { ...previousValues, [text.slice(0, separatorIndex)]: text.slice(separatorIndex + 1) };
 }
 
 /**
  * Collects repeated `--field key=value` service settings. Each key must be a known load balancing
  * setting or start with `x-`.
  */
-export function parseField(text: string, previous: StringMap = {}): Record<string, string> {
-  const fields = parseTag(text, previous);
+export function parseField(text: string, previousValues: StringMap = {}): Record<string, string> {
+  const fields = parseTag(text, previousValues);
   const name = text.slice(0, text.indexOf('='));
   const error = validateSettingsField(name, fields[name]!);
   if (error === undefined) return fields;
@@ -155,14 +155,14 @@ function endSentence(sentence: string): string {
 /** Collects repeated `--named-port name=port`. */
 export function parseNamedPort(
   text: string,
-  previous: Readonly<Record<string, number>> = {},
+  previousValues: Readonly<Record<string, number>> = {},
 ): Record<string, number> {
   const [, name, digits] = /^([^=]+)=(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
   if (name === undefined || !isPort(port)) {
     throw new InvalidArgumentError('Expected NAME=PORT, as in metrics=9100.');
   }
-  return { ...previous, [name]: port };
+  return { ...previousValues, [name]: port };
 }
 
 export function parseState(text: string): InstanceState {
@@ -183,10 +183,10 @@ export function parseWebUrl(text: string): string {
 }
 
 /** Collects repeated `-H "name: value"`. */
-export function parseHeader(text: string, previous: StringMap = {}): Record<string, string> {
+export function parseHeader(text: string, previousValues: StringMap = {}): Record<string, string> {
   const colon = text.indexOf(':');
   if (colon < 1) throw new InvalidArgumentError('Expected "name: value".');
-  return { ...previous, [text.slice(0, colon).trim()]: text.slice(colon + 1).trim() };
+  return { ...previousValues, [text.slice(0, colon).trim()]: text.slice(colon + 1).trim() };
 }
 
 export interface InstanceName {
@@ -207,13 +207,13 @@ export function parseInstanceName(text: string): InstanceName {
 /** Collects repeated SERVICE/ID arguments, dropping duplicates. */
 export function parseInstanceNames(
   text: string,
-  previous: readonly InstanceName[] = [],
+  previousValues: readonly InstanceName[] = [],
 ): InstanceName[] {
   const name = parseInstanceName(text);
-  const isDuplicate = previous.some(
+  const isDuplicate = previousValues.some(
     ({ service, id }) => service === name.service && id === name.id,
   );
-  return isDuplicate ? [...previous] : [...previous, name];
+  return isDuplicate ? [...previousValues] : [...previousValues, name];
 }
 
 export function describeInstanceName({ service, id }: InstanceName): string {
@@ -285,7 +285,7 @@ const PERMISSION_LETTERS: readonly (readonly [string, number])[] = [
  * Collects repeated SCHEME:ID:PERMISSIONS ACL entries. The ID may contain colons, as IPv6 addresses
  * and digests do.
  */
-export function parseAclEntry(text: string, previous: readonly AclEntry[] = []): AclEntry[] {
+export function parseAclEntry(text: string, previousValues: readonly AclEntry[] = []): AclEntry[] {
   const firstColon = text.indexOf(':');
   const lastColon = text.lastIndexOf(':');
   const letters = text.slice(lastColon + 1);
@@ -297,7 +297,7 @@ export function parseAclEntry(text: string, previous: readonly AclEntry[] = []):
     0,
   );
   return [
-    ...previous,
+    ...previousValues,
     { scheme: text.slice(0, firstColon), id: text.slice(firstColon + 1, lastColon), permissions },
   ];
 }

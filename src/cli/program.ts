@@ -137,7 +137,7 @@ export async function createProgram(
 /** Makes a usage error in this command or any subcommand point to that command's `--help`. */
 function addHelpHint(command: Command): void {
   command.showHelpAfterError(`  hint: run \`${getCommandPath(command)} --help\``);
-  for (const child of command.commands) addHelpHint(child);
+  for (const subcommand of command.commands) addHelpHint(subcommand);
 }
 
 /**

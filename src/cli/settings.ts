@@ -69,19 +69,23 @@ export async function changeSettings(
   { service, settings }: Pick<ServiceDetails, 'service' | 'settings'>,
   { change, reason, version: expectedVersion }: SettingsUpdate,
 ): Promise<{ readonly before: ServiceSettingsView; readonly after: ServiceSettingsView }> {
-  let before = settings;
+  let currentSettings = settings;
   for (let attempt = 1; ; attempt++) {
-    const newSettings = copySettings(change(before));
-    const version = expectedVersion ?? before.version;
-    const isSame = isDeepStrictEqual(copySettings(before), newSettings);
-    if (isSame && version === before.version) return { before, after: before };
+    const newSettings = copySettings(change(currentSettings));
+    const version = expectedVersion ?? currentSettings.version;
+    const isSame = isDeepStrictEqual(copySettings(currentSettings), newSettings);
+    if (isSame && version === currentSettings.version)
+      return { before: currentSettings, after: currentSettings };
     try {
-      const after = await client.admin.setService(service, newSettings, { version, reason });
-      return { before, after };
+      const updatedSettings = await client.admin.setService(service, newSettings, {
+        version,
+        reason,
+      });
+      return { before: currentSettings, after: updatedSettings };
     } catch (error) {
       const shouldGiveUp = expectedVersion !== undefined || attempt === ATTEMPTS_MAX;
       if (!isRollcallError(error, 'BAD_VERSION') || shouldGiveUp) throw error;
-      before = await readSettings(client, service);
+      currentSettings = await readSettings(client, service);
     }
   }
 }
@@ -116,15 +120,15 @@ export async function readServiceSnapshot(
  */
 export type SplitUpdate = (
   snapshot: ServiceSnapshot,
-  before: Split | undefined,
+  currentSplit: Split | undefined,
 ) => Split | undefined;
 
 export function applySplitUpdate(
   snapshot: ServiceSnapshot,
   settings: Settings,
-  next: SplitUpdate,
+  splitUpdate: SplitUpdate,
 ): Settings {
-  const split = next(snapshot, parseSplit(settings));
+  const split = splitUpdate(snapshot, parseSplit(settings));
   const fields: Record<string, string> = { ...settings.fields };
   // Drop the rollout fields too, because the progress of a rollout does not apply to a different
   // split.
@@ -136,9 +140,13 @@ export function applySplitUpdate(
 export async function changeSplit(
   client: Client,
   snapshot: ServiceSnapshot,
-  { next, reason }: { readonly next: SplitUpdate; readonly reason?: string | undefined },
+  {
+    next: splitUpdate,
+    reason,
+  }: { readonly next: SplitUpdate; readonly reason?: string | undefined },
 ): Promise<ServiceSettingsView> {
-  const change = (settings: Settings): Settings => applySplitUpdate(snapshot, settings, next);
+  const change = (settings: Settings): Settings =>
+    applySplitUpdate(snapshot, settings, splitUpdate);
   return (await changeSettings(client, snapshot, { change, reason })).after;
 }
 
@@ -153,15 +161,16 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
     tag: versionTag.slice(0, separatorIndex),
     value: versionTag.slice(separatorIndex + 1),
   };
-  return (snapshot, before) => {
-    if (before?.tag === version.tag && before.value === version.value) return { ...before, weight };
+  return (snapshot, currentSplit) => {
+    if (currentSplit?.tag === version.tag && currentSplit.value === version.value)
+      return { ...currentSplit, weight };
     const split = { ...version, weight, seed: generateSeed() };
     // A new version must have an instance that is UP, with two exceptions: weight 0, which
     // operators set before the first instance registers, and a version whose instances have all
     // timed out, which needs a confirmation instead (`describeSuspectRisk`).
     if (weight > 0 && countSuspectsIfNoneHealthy(snapshot, split, 'new') === 0)
       checkVersionIsUp(snapshot, split);
-    if (before !== undefined) checkSplitCanEnd(snapshot, before, split);
+    if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
     return split;
   };
 }
@@ -204,8 +213,8 @@ function countSuspectsIfNoneHealthy(
   split: Split,
   side: Side,
 ): number {
-  const all = [...instances, ...suspects.map(({ instance }) => instance)];
-  const sideInstances = all.filter((instance) => getSide(instance, split) === side);
+  const allInstances = [...instances, ...suspects.map(({ instance }) => instance)];
+  const sideInstances = allInstances.filter((instance) => getSide(instance, split) === side);
   if (sideInstances.some(isHealthy)) return 0;
   return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
 }
@@ -216,23 +225,24 @@ function countSuspectsIfNoneHealthy(
  */
 export function describeSuspectRisk(
   snapshot: ServiceSnapshot,
-  before: Split | undefined,
-  after: Split | undefined,
+  oldSplit: Split | undefined,
+  newSplit: Split | undefined,
 ): string | undefined {
-  if (after === undefined) return undefined;
-  const isSame = before !== undefined && formatVersionTag(before) === formatVersionTag(after);
+  if (newSplit === undefined) return undefined;
+  const isSame =
+    oldSplit !== undefined && formatVersionTag(oldSplit) === formatVersionTag(newSplit);
   for (const side of ['old', 'new'] as const) {
     // For a new split, one version gains traffic only if instances of the other version have been
     // receiving some.
     const gainsTraffic = isSame
-      ? getSidePercent(after, side) > getSidePercent(before, side)
-      : getSidePercent(after, side) > 0 &&
-        route(snapshot.instances, before).endpoints.some(
-          (instance) => getSide(instance, after) !== side,
+      ? getSidePercent(newSplit, side) > getSidePercent(oldSplit, side)
+      : getSidePercent(newSplit, side) > 0 &&
+        route(snapshot.instances, oldSplit).endpoints.some(
+          (instance) => getSide(instance, newSplit) !== side,
         );
-    const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, after, side) : 0;
+    const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, newSplit, side) : 0;
     if (suspects === 0) continue;
-    const sideLabel = `${side === 'new' ? 'with' : 'without'} ${formatVersionTag(after)}`;
+    const sideLabel = `${side === 'new' ? 'with' : 'without'} ${formatVersionTag(newSplit)}`;
     const suspectsText = `only ${count(suspects, 'suspect')}, which may be dead`;
     return `${snapshot.service} has no healthy instance ${sideLabel}: ${suspectsText}`;
   }
@@ -256,7 +266,7 @@ export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
 function checkSplitCanEnd(
   { service, instances }: ServiceSnapshot,
   split: Split,
-  next?: Split,
+  nextSplit?: Split,
 ): void {
   const { sides, idle } = route(instances, split);
   const [name, { weight }] = [formatVersionTag(split), split];
@@ -269,7 +279,7 @@ function checkSplitCanEnd(
     (instance) =>
       isHealthy(instance) &&
       getSide(instance, split) === idle &&
-      (next === undefined || !isNewVersion(instance, next)),
+      (nextSplit === undefined || !isNewVersion(instance, nextSplit)),
   );
   if (idleInstances.length === 0) return;
   const instancesText = `${count(idleInstances.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
@@ -278,9 +288,9 @@ function checkSplitCanEnd(
   // know about.
   const currentState = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
   const fullMessage =
-    next === undefined
+    nextSplit === undefined
       ? message
-      : `cannot split traffic to ${formatVersionTag(next)} yet: ${currentState}, and ${message}`;
+      : `cannot split traffic to ${formatVersionTag(nextSplit)} yet: ${currentState}, and ${message}`;
   throw new Failure(fullMessage, `stop ${idleInstances.length === 1 ? 'it' : 'them'} first`);
 }
 

@@ -73,8 +73,8 @@ function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): s
 function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
   const { state } = suspect.instance;
   if (state !== 'UP') return `it is ${state}`;
-  const healthy = snapshot.instances.filter(isHealthy).length;
-  if (healthy > 0) return `${snapshot.service} has ${count(healthy, 'healthy instance')}`;
+  const healthyCount = snapshot.instances.filter(isHealthy).length;
+  if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
   if (isSelected(suspect, snapshot, { split: undefined, minimumHealthy: 0 }))
     return 'the split gives its side no traffic';
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);

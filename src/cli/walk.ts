@@ -10,12 +10,12 @@ export async function* listNodes(
   path: string,
   recursive = false,
 ): AsyncGenerator<TreeNode> {
-  let after: string | undefined;
+  let pageCursor: string | undefined;
   do {
-    const { nodes, next } = await client.list(path, { after, recursive });
+    const { nodes, next } = await client.list(path, { after: pageCursor, recursive });
     yield* nodes;
-    after = next;
-  } while (after !== undefined);
+    pageCursor = next;
+  } while (pageCursor !== undefined);
 }
 
 /** Collects up to `limit` items from an async iterable, without fetching further pages. */

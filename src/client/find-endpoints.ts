@@ -19,13 +19,13 @@ const WRITABLE_BY_OTHERS = 0o022;
  * endpoint file is not trusted.
  */
 export function findEndpoints(warn: (reason: string) => void = () => {}): string {
-  const fromEnvironment = process.env.ROLLCALL_ENDPOINTS;
-  if (fromEnvironment !== undefined && fromEnvironment.trim() !== '') return fromEnvironment;
+  const envEndpoints = process.env.ROLLCALL_ENDPOINTS;
+  if (envEndpoints !== undefined && envEndpoints.trim() !== '') return envEndpoints;
   return findEndpointFile(process.cwd(), warn) ?? ENDPOINT_DEFAULT;
 }
 
-function findEndpointFile(start: string, warn: (reason: string) => void): string | undefined {
-  for (let directory = start; ; directory = dirname(directory)) {
+function findEndpointFile(startDir: string, warn: (reason: string) => void): string | undefined {
+  for (let directory = startDir; ; directory = dirname(directory)) {
     const configDir = join(directory, CONFIG_DIR);
     const file = join(configDir, 'endpoint');
     const content = readText(file);

@@ -253,10 +253,13 @@ export class NodeValue<T> implements api.Value<T> {
   #publish(): void {
     const state = this.#computeState();
     const { value, revision, error, state: previousState } = this.#snapshots.value;
-    const current = { ...this.#latest, error: this.#authErrors.lastError ?? this.#latest.error };
-    const isUnchanged = Object.is(value, current.value) && error === current.error;
-    if (!isUnchanged || revision !== current.revision || state !== previousState)
-      this.#snapshots.set({ ...current, state });
+    const currentSnapshot = {
+      ...this.#latest,
+      error: this.#authErrors.lastError ?? this.#latest.error,
+    };
+    const isUnchanged = Object.is(value, currentSnapshot.value) && error === currentSnapshot.error;
+    if (!isUnchanged || revision !== currentSnapshot.revision || state !== previousState)
+      this.#snapshots.set({ ...currentSnapshot, state });
     if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
   }
 

@@ -27,15 +27,15 @@ const AUTHOR_CACHE_SIZE = 1_000;
 
 /** Combines the name and reason that a client declared with its authenticated identity. */
 export function resolveAuthor(
-  declared: ChangeAuthor,
+  declaredAuthor: ChangeAuthor,
   identities: readonly string[],
 ): EncodedAuthor {
   const primaryIdentity = pickPrimaryIdentity(identities);
-  if (!isEmptyAuthor(declared)) return buildAuthor(declared, primaryIdentity);
-  const cached = authorCache.get(primaryIdentity);
-  if (cached !== undefined) return cached;
+  if (!isEmptyAuthor(declaredAuthor)) return buildAuthor(declaredAuthor, primaryIdentity);
+  const cachedAuthor = authorCache.get(primaryIdentity);
+  if (cachedAuthor !== undefined) return cachedAuthor;
   if (authorCache.size >= AUTHOR_CACHE_SIZE) authorCache.clear();
-  const author = buildAuthor(declared, primaryIdentity);
+  const author = buildAuthor(declaredAuthor, primaryIdentity);
   authorCache.set(primaryIdentity, author);
   return author;
 }
@@ -116,9 +116,9 @@ function isEmptyAuthor({ actor, reason }: ChangeAuthor): boolean {
 export function readAuthor(reader: ByteReader): ChangeAuthor | undefined {
   const length = reader.varint();
   if (length === 0) return undefined;
-  const end = reader.offset + length;
+  const endOffset = reader.offset + length;
   const actor = reader.text(ACTOR_BYTES_MAX);
-  const reasonLength = end - reader.offset;
+  const reasonLength = endOffset - reader.offset;
   if (reasonLength < 0 || reasonLength > TEXT_BYTES_MAX) reader.fail('invalid author length');
   return { actor, reason: reader.rawText(reasonLength) };
 }
@@ -141,8 +141,8 @@ export function validateAuthor(reader: ByteReader): void {
 
 /** Returns the offset at which the reason starts in an encoded author. */
 export function findReasonOffset(author: Uint8Array): number {
-  const first = author[0] ?? 0;
-  return first < 0x80 ? 1 + first : 2 + (first & 0x7f) + 0x80 * author[1]!;
+  const firstByte = author[0] ?? 0;
+  return firstByte < 0x80 ? 1 + firstByte : 2 + (firstByte & 0x7f) + 0x80 * author[1]!;
 }
 
 const NO_IDENTITIES: readonly string[] = [];
@@ -171,8 +171,9 @@ export function readIdentities(reader: ByteReader): readonly string[] {
   for (let remaining = count; remaining > 0; remaining--) reader.skip(reader.varint());
   const bytes = reader.since(start);
   const slot = computeCacheSlot(bytes);
-  const cached = identityListCache[slot];
-  if (cached !== undefined && isSameBytes(cached.bytes, bytes)) return cached.identities;
+  const cachedList = identityListCache[slot];
+  if (cachedList !== undefined && isSameBytes(cachedList.bytes, bytes))
+    return cachedList.identities;
   const listReader = new ByteReader(bytes);
   const identities = Array.from({ length: count }, () => listReader.text(TEXT_BYTES_MAX));
   if (bytes.length <= LIST_BYTES_MAX)
@@ -186,7 +187,7 @@ export function readIdentities(reader: ByteReader): readonly string[] {
  */
 function computeCacheSlot(bytes: Uint8Array): number {
   let slot = bytes.length;
-  for (let at = Math.max(0, bytes.length - 8); at < bytes.length; at++)
-    slot = Math.imul(slot, 31) + bytes[at]!;
+  for (let byteIndex = Math.max(0, bytes.length - 8); byteIndex < bytes.length; byteIndex++)
+    slot = Math.imul(slot, 31) + bytes[byteIndex]!;
   return slot & (IDENTITY_CACHE_SLOTS - 1);
 }

@@ -87,18 +87,18 @@ export class ByteWriter {
     assert(Number.isSafeInteger(value) && value >= 0, 'varint outside [0, 2^53)');
     this.#reserve(8);
     const bytes = this.#bytes;
-    let at = this.#length;
-    let rest = value;
-    while (rest >= TWO_32) {
-      bytes[at++] = (rest % 128) | 0x80;
-      rest = Math.floor(rest / 128);
+    let position = this.#length;
+    let remainingValue = value;
+    while (remainingValue >= TWO_32) {
+      bytes[position++] = (remainingValue % 128) | 0x80;
+      remainingValue = Math.floor(remainingValue / 128);
     }
-    while (rest >= 0x80) {
-      bytes[at++] = (rest & 0x7f) | 0x80;
-      rest >>>= 7;
+    while (remainingValue >= 0x80) {
+      bytes[position++] = (remainingValue & 0x7f) | 0x80;
+      remainingValue >>>= 7;
     }
-    bytes[at++] = rest;
-    this.#length = at;
+    bytes[position++] = remainingValue;
+    this.#length = position;
   }
 
   /** Writes bytes without a length prefix. The reader must know their length. */
@@ -156,9 +156,9 @@ export class ByteWriter {
   }
 
   #reserve(extraBytes: number): void {
-    const needed = this.#length + extraBytes;
-    if (needed <= this.#bytes.length) return;
-    const newBuffer = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
+    const requiredBytes = this.#length + extraBytes;
+    if (requiredBytes <= this.#bytes.length) return;
+    const newBuffer = new Uint8Array(Math.max(requiredBytes, this.#bytes.length * 2));
     newBuffer.set(this.finish());
     this.#bytes = newBuffer;
   }
@@ -198,10 +198,10 @@ export class ByteReader {
   }
 
   u32(): number {
-    const at = this.#advance(4);
+    const position = this.#advance(4);
     const bytes = this.#bytes;
-    const low = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
-    return (low | (bytes[at + 3]! << 24)) >>> 0;
+    const low = bytes[position]! | (bytes[position + 1]! << 8) | (bytes[position + 2]! << 16);
+    return (low | (bytes[position + 3]! << 24)) >>> 0;
   }
 
   f64(): number {
@@ -217,11 +217,11 @@ export class ByteReader {
 
   /** Reads a varint in [0, 2^53). Only the shortest encoding is accepted. */
   varint(): number {
-    const at = this.#offset;
-    const first = at < this.#end ? this.#bytes[at]! : 0x80;
-    if (first >= 0x80) return this.#longVarint();
-    this.#offset = at + 1;
-    return first;
+    const position = this.#offset;
+    const firstByte = position < this.#end ? this.#bytes[position]! : 0x80;
+    if (firstByte >= 0x80) return this.#longVarint();
+    this.#offset = position + 1;
+    return firstByte;
   }
 
   /**
@@ -230,15 +230,15 @@ export class ByteReader {
    */
   #longVarint(): number {
     const bytes = this.#bytes;
-    const last = Math.min(this.#offset + 4, this.#end);
+    const endOffset = Math.min(this.#offset + 4, this.#end);
     let value = 0;
     let shift = 0;
-    for (let at = this.#offset; at < last; shift += 7) {
-      const byte = bytes[at++]!;
+    for (let position = this.#offset; position < endOffset; shift += 7) {
+      const byte = bytes[position++]!;
       value |= (byte & 0x7f) << shift;
       if (byte >= 0x80) continue;
       if (byte === 0) this.fail('non-canonical varint');
-      this.#offset = at;
+      this.#offset = position;
       return value;
     }
     return this.#hugeVarint(value);
@@ -270,12 +270,13 @@ export class ByteReader {
   /** Skips `count` varints, applying the same validation as `varint`. */
   skipVarints(count: number): void {
     const bytes = this.#bytes;
-    for (let left = count; left > 0; left--) {
+    for (let remainingCount = count; remainingCount > 0; remainingCount--) {
       // A varint of up to seven bytes cannot exceed 2^53 - 1.
-      const last = Math.min(this.#offset + 7, this.#end);
-      let at = this.#offset;
-      while (at < last && bytes[at]! >= 0x80) at++;
-      if (at < last && (bytes[at]! > 0 || at === this.#offset)) this.#offset = at + 1;
+      const endOffset = Math.min(this.#offset + 7, this.#end);
+      let position = this.#offset;
+      while (position < endOffset && bytes[position]! >= 0x80) position++;
+      if (position < endOffset && (bytes[position]! > 0 || position === this.#offset))
+        this.#offset = position + 1;
       else this.varint();
     }
   }

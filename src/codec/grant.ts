@@ -18,10 +18,10 @@ export interface Grant {
 
 /** Parses a grant. Returns an error message if the text is invalid. */
 export function parseGrant(text: string): Grant | string {
-  const [verbText = '', resource, ...rest] = text.split(' ');
+  const [verbText = '', resource, ...extraWords] = text.split(' ');
   const verb = VERBS.find((candidate) => candidate === verbText);
   if (verb === undefined) return `"${text}" must begin with one of ${VERBS.join(', ')}`;
-  if (resource === undefined || rest.length > 0)
+  if (resource === undefined || extraWords.length > 0)
     return `"${text}" must name exactly one resource: a path, a service, or * for all services`;
   const parsedResource = parseResource(resource);
   return typeof parsedResource === 'string'

@@ -44,8 +44,9 @@ function validateHost(host: string): string | undefined {
   if (ip !== undefined) return validateIp(ip);
   if (host === '') return 'must not be empty; omit it to detect the address automatically';
   if (host.includes('://')) return 'specify only the host; the protocol is a separate field';
-  const [, inBrackets] = /^\[(.*)\](?::\d+)?$/.exec(host) ?? [];
-  if (inBrackets !== undefined) return `specify an IPv6 address without brackets: ${inBrackets}`;
+  const [, bracketedHost] = /^\[(.*)\](?::\d+)?$/.exec(host) ?? [];
+  if (bracketedHost !== undefined)
+    return `specify an IPv6 address without brackets: ${bracketedHost}`;
   if (host.includes('%'))
     return 'an IPv6 zone id is only valid locally; specify an address without one';
   const [, hostWithoutPort] = /^([^:]+):\d+$/.exec(host) ?? [];

@@ -130,12 +130,12 @@ export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Ar
   const json = parseObject(data)!;
   // Set `enabled` to false, because Curator clients read only that field. Also store `state`
   // explicitly, because it could otherwise be derived from the changed `enabled`.
-  const disabled = { state: parseState(json.state, json.enabled), enabled: false };
+  const disabledFields = { state: parseState(json.state, json.enabled), enabled: false };
   const markerFields =
     marker === undefined
       ? { suspect: true }
       : {
-          ...disabled,
+          ...disabledFields,
           ...('source' in marker ? { suspect: marker.source } : { ...marker, timedOut: true }),
         };
   const markedData = UTF8_ENCODER.encode(JSON.stringify({ ...json, ...markerFields }));

@@ -34,9 +34,10 @@ export function isInlineKeySet(keys: string): boolean {
  * transit could forge tokens for any identity.
  */
 export function validateKeysUrl(url: string): string | undefined {
-  const parsed = URL.canParse(url) ? new URL(url) : undefined;
+  const parsedUrl = URL.canParse(url) ? new URL(url) : undefined;
   const isSafe =
-    parsed?.protocol === 'https:' || (parsed?.protocol === 'http:' && isLoopback(parsed.hostname));
+    parsedUrl?.protocol === 'https:' ||
+    (parsedUrl?.protocol === 'http:' && isLoopback(parsedUrl.hostname));
   return isSafe
     ? validateText('the URL', url)
     : `keys must be fetched from an https:// URL, got "${url}"`;

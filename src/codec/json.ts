@@ -27,8 +27,8 @@ export function parseRecord<T>(
 ): Readonly<Record<string, T>> {
   const entries: [string, T][] = [];
   for (const [key, item] of Object.entries(asObject(value) ?? {})) {
-    const parsed = parse(item);
-    if (parsed !== undefined && key !== '__proto__') entries.push([key, parsed]);
+    const parsedItem = parse(item);
+    if (parsedItem !== undefined && key !== '__proto__') entries.push([key, parsedItem]);
   }
   return Object.fromEntries(entries);
 }

@@ -73,25 +73,33 @@ export function decodeLogBatch(reader: ByteReader): LogBatch | undefined {
 export function readLogBatch(reader: ByteReader): LogBatch {
   const kind = BATCH_KINDS[reader.u8()] ?? reader.fail('unknown log batch kind');
   const term = asTerm(reader.varint());
-  const first = asIndex(reader.varint());
+  const firstIndex = asIndex(reader.varint());
   const time = reader.varint();
   const count = reader.count();
-  if (term === 0 || first === 0 || count === 0)
+  if (term === 0 || firstIndex === 0 || count === 0)
     reader.fail('log batch has a zero term, index or entry count');
-  if (!Number.isSafeInteger(first + count)) reader.fail('log batch exceeds the maximum index');
+  if (!Number.isSafeInteger(firstIndex + count)) reader.fail('log batch exceeds the maximum index');
   const offsets = readOffsets(reader, count);
-  const batch = { kind, term, first, time, count, offsets, bytes: reader.raw(offsets[count]!) };
+  const batch = {
+    kind,
+    term,
+    first: firstIndex,
+    time,
+    count,
+    offsets,
+    bytes: reader.raw(offsets[count]!),
+  };
   checkKind(batch, reader);
   return batch;
 }
 
 export function readOffsets(reader: ByteReader, count: number): Uint32Array {
   const offsets = new Uint32Array(count + 1);
-  let end = 0;
+  let endOffset = 0;
   for (let i = 1; i <= count; i++) {
-    end += reader.varint();
-    if (end > reader.remaining) reader.fail('log batch is truncated');
-    offsets[i] = end;
+    endOffset += reader.varint();
+    if (endOffset > reader.remaining) reader.fail('log batch is truncated');
+    offsets[i] = endOffset;
   }
   return offsets;
 }

@@ -96,9 +96,9 @@ export function writeNodeHeader(
 export type MutableNodeStat = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
 
 /** Reads the node kind and the null data flag. */
-function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
-  const byte = value.u8();
-  const kind = NODE_KINDS[byte & ~NULL_DATA_FLAG] ?? value.fail('unknown node kind');
+function readKind(valueReader: ByteReader): readonly [NodeStat['kind'], boolean] {
+  const byte = valueReader.u8();
+  const kind = NODE_KINDS[byte & ~NULL_DATA_FLAG] ?? valueReader.fail('unknown node kind');
   return [kind, byte >= NULL_DATA_FLAG];
 }
 
@@ -106,22 +106,22 @@ function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
  * Reads the stat fields. `dataLength` and `childCount` are left at 0 for the caller to set. Object
  * literal properties are evaluated in order, which matches the encoding order.
  */
-function readStat(kind: NodeStat['kind'], value: ByteReader): MutableNodeStat {
+function readStat(kind: NodeStat['kind'], valueReader: ByteReader): MutableNodeStat {
   return {
     kind,
-    createRevision: asRevision(value.varint()),
-    modifyRevision: asRevision(value.varint()),
-    childrenRevision: asRevision(value.varint()),
-    createTime: value.varint(),
-    modifyTime: value.varint(),
-    version: value.varint(),
-    createCount: value.varint(),
-    aclVersion: value.varint(),
-    owner: asSessionId(value.varint()),
-    ttlMs: value.varint(),
-    ordinal: value.varint(),
-    sequence: value.varint(),
-    incarnation: asRevision(value.varint()),
+    createRevision: asRevision(valueReader.varint()),
+    modifyRevision: asRevision(valueReader.varint()),
+    childrenRevision: asRevision(valueReader.varint()),
+    createTime: valueReader.varint(),
+    modifyTime: valueReader.varint(),
+    version: valueReader.varint(),
+    createCount: valueReader.varint(),
+    aclVersion: valueReader.varint(),
+    owner: asSessionId(valueReader.varint()),
+    ttlMs: valueReader.varint(),
+    ordinal: valueReader.varint(),
+    sequence: valueReader.varint(),
+    incarnation: asRevision(valueReader.varint()),
     dataLength: 0,
     childCount: 0,
   };
@@ -143,50 +143,53 @@ export interface NodeSummary {
  * Reads a node's path, kind, owner, ACL and data length from its row, without decoding the rest. It
  * accepts and rejects the same rows as `readNodeRow`, at half the cost.
  */
-export function readNodeSummary(key: ByteReader, value: ByteReader): NodeSummary {
-  const path = readPath(key);
-  return { path, ...readValueSummary(value) };
+export function readNodeSummary(keyReader: ByteReader, valueReader: ByteReader): NodeSummary {
+  const path = readPath(keyReader);
+  return { path, ...readValueSummary(valueReader) };
 }
 
 /**
  * Reads a node's kind, owner, ACL and data length from the value part of its row. The reader must
  * be positioned after the format byte.
  */
-export function readValueSummary(value: ByteReader): Omit<NodeSummary, 'path'> {
-  const [kind, isNull] = readKind(value);
-  validateAuthor(value);
-  value.skipVarints(STAT_FIELD_POSITIONS.owner);
-  const owner = asSessionId(value.varint());
-  value.skipVarints(STAT_FIELD_COUNT - STAT_FIELD_POSITIONS.owner - 1);
-  const acl = readAcl(value);
-  const dataLength = value.varint();
-  if (dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
+export function readValueSummary(valueReader: ByteReader): Omit<NodeSummary, 'path'> {
+  const [kind, isNull] = readKind(valueReader);
+  validateAuthor(valueReader);
+  valueReader.skipVarints(STAT_FIELD_POSITIONS.owner);
+  const owner = asSessionId(valueReader.varint());
+  valueReader.skipVarints(STAT_FIELD_COUNT - STAT_FIELD_POSITIONS.owner - 1);
+  const acl = readAcl(valueReader);
+  const dataLength = valueReader.varint();
+  if (dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) valueReader.fail('data too long');
   // Skip the node's data. `skip` checks bounds, so a truncated row is still rejected.
-  value.skip(dataLength);
+  valueReader.skip(dataLength);
   return { kind, owner, acl, dataLength };
 }
 
-function readPath(key: ByteReader): string {
-  const path = key.rawText(key.remaining);
-  return validateQualifiedPath(path) === undefined ? path : key.fail('invalid path in node row');
+function readPath(keyReader: ByteReader): string {
+  const path = keyReader.rawText(keyReader.remaining);
+  return validateQualifiedPath(path) === undefined
+    ? path
+    : keyReader.fail('invalid path in node row');
 }
 
 /** Reads a node row, starting after the format byte. Throws `DecodeError` on malformed input. */
-export function readNodeRow(key: ByteReader, value: ByteReader): NodeRow {
-  const path = readPath(key);
-  const { isNull, ...header } = readHeader(value);
-  if (header.stat.dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
-  const storedData = value.raw(header.stat.dataLength);
+export function readNodeRow(keyReader: ByteReader, valueReader: ByteReader): NodeRow {
+  const path = readPath(keyReader);
+  const { isNull, ...header } = readHeader(valueReader);
+  if (header.stat.dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX))
+    valueReader.fail('data too long');
+  const storedData = valueReader.raw(header.stat.dataLength);
   return { table: 'node', path, ...header, data: isNull ? NULL_DATA : storedData };
 }
 
 /** Reads everything in a node row's value except the data. */
-function readHeader(value: ByteReader) {
-  const [kind, isNull] = readKind(value);
-  const author = readAuthor(value);
-  const stat = readStat(kind, value);
-  const acl = readAcl(value);
-  stat.dataLength = value.varint();
+function readHeader(valueReader: ByteReader) {
+  const [kind, isNull] = readKind(valueReader);
+  const author = readAuthor(valueReader);
+  const stat = readStat(kind, valueReader);
+  const acl = readAcl(valueReader);
+  stat.dataLength = valueReader.varint();
   return { isNull, stat, author, acl };
 }
 
@@ -223,9 +226,9 @@ export function readStatFieldAt(bytes: Uint8Array, start: number, name: StatFiel
  * the node.
  */
 export function readNodeAuthorAt(bytes: Uint8Array, start: number): Uint8Array {
-  const end = findStatOffset(bytes, start);
+  const authorEndOffset = findStatOffset(bytes, start);
   const offset = start + AUTHOR_OFFSET + (bytes[start + AUTHOR_OFFSET]! < 0x80 ? 1 : 2);
-  return bytes.subarray(offset, end);
+  return bytes.subarray(offset, authorEndOffset);
 }
 
 export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
@@ -238,8 +241,8 @@ export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
  */
 export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array): boolean {
   let offset = start + AUTHOR_OFFSET + (bytes[start + AUTHOR_OFFSET]! < 0x80 ? 1 : 2);
-  const end = findReasonOffset(author);
-  for (let i = 0; i < end; i++) if (author[i] !== bytes[offset++]) return false;
+  const reasonOffset = findReasonOffset(author);
+  for (let i = 0; i < reasonOffset; i++) if (author[i] !== bytes[offset++]) return false;
   return true;
 }
 

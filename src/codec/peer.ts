@@ -75,9 +75,11 @@ function readHello(reader: ByteReader): PeerHello {
 }
 
 function readRememberedProgress(reader: ByteReader): RememberedProgress | undefined {
-  const remembered = { term: asTerm(reader.varint()), index: asIndex(reader.varint()) };
-  if (reader.bool()) return { ...remembered, isRemoved: true };
-  return remembered.term === NO_TERM && remembered.index === NO_INDEX ? undefined : remembered;
+  const rememberedProgress = { term: asTerm(reader.varint()), index: asIndex(reader.varint()) };
+  if (reader.bool()) return { ...rememberedProgress, isRemoved: true };
+  return rememberedProgress.term === NO_TERM && rememberedProgress.index === NO_INDEX
+    ? undefined
+    : rememberedProgress;
 }
 
 function readClusterEpoch(reader: ByteReader, clusterId: string): ClusterEpoch | undefined {

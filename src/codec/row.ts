@@ -247,10 +247,10 @@ function decodeExactly<T>(
   try {
     const key = new ByteReader(row.key);
     const value = new ByteReader(row.value);
-    const decoded = read(key, value);
+    const decodedRow = read(key, value);
     key.expectEnd();
     value.expectEnd();
-    return decoded;
+    return decodedRow;
   } catch (error) {
     if (error instanceof DecodeError) return undefined;
     throw error;
@@ -283,8 +283,8 @@ function readRow(key: ByteReader, value: ByteReader): StateRow {
     case VALUE_HISTORY_TABLE:
       return readValueHistoryRow(key, value);
     default: {
-      const record = RECORD_TABLE_NAMES.find((name) => RECORD_TABLES[name] === table);
-      return readRecordRow(record ?? key.fail('unknown table'), key, value);
+      const tableName = RECORD_TABLE_NAMES.find((name) => RECORD_TABLES[name] === table);
+      return readRecordRow(tableName ?? key.fail('unknown table'), key, value);
     }
   }
 }

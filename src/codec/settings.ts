@@ -50,9 +50,9 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
   if (policyError !== undefined) return policyError;
   if (KEYED_POLICIES.includes(policy) && (fields.subset ?? '0') !== '0')
     return `policy ${policy} needs all instances, but field subset excludes some: set only one of the two`;
-  const missing = SPLIT_FIELD_NAMES.filter((name) => fields[name] === undefined);
-  if (missing.length > 0 && missing.length < SPLIT_FIELD_NAMES.length)
-    return `a traffic split requires the fields ${SPLIT_FIELD_NAMES.join(', ')}; missing: ${missing.join(', ')}`;
+  const missingFields = SPLIT_FIELD_NAMES.filter((name) => fields[name] === undefined);
+  if (missingFields.length > 0 && missingFields.length < SPLIT_FIELD_NAMES.length)
+    return `a traffic split requires the fields ${SPLIT_FIELD_NAMES.join(', ')}; missing: ${missingFields.join(', ')}`;
   const keys = Object.keys(fields);
   if (keys.length > SETTINGS_FIELDS_MAX)
     return formatTooLarge(`more than ${SETTINGS_FIELDS_MAX} fields`);

@@ -79,14 +79,14 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
     .filter(({ time }) => time >= since)
     .map((entry): AuditEvent => ({ type: 'audit', time: entry.time, entry }));
   const logEvents = mergeLogEvents(members);
-  const all = [
+  const timeline = [
     ...mergeBulkChanges(members),
     ...mergeLeaderEvents(members, since),
     ...logEvents,
     ...starts,
     ...auditEvents,
   ];
-  return all.sort((a, b) => a.time - b.time);
+  return timeline.sort((a, b) => a.time - b.time);
 }
 
 /**
@@ -123,17 +123,17 @@ function mergeLogEvents(members: readonly MemberEvents[]): MergedLogEvent[] {
  * a part.
  */
 export function mergeBulkChanges(members: readonly MemberEvents[]): BulkChangeEvent[] {
-  const distinct: { readonly bulkChange: BulkChangeEvent; readonly member: string }[] = [];
-  const all = members.flatMap(({ member, events }) =>
+  const distinctChanges: { readonly bulkChange: BulkChangeEvent; readonly member: string }[] = [];
+  const reportedChanges = members.flatMap(({ member, events }) =>
     events.flatMap((event) => (isBulkChange(event) ? [{ bulkChange: event, member }] : [])),
   );
-  for (const candidate of all.sort((a, b) => b.bulkChange.count - a.bulkChange.count)) {
-    const isDuplicate = distinct.some(
+  for (const candidate of reportedChanges.sort((a, b) => b.bulkChange.count - a.bulkChange.count)) {
+    const isDuplicate = distinctChanges.some(
       (existing) => existing.member !== candidate.member && isSameBulkChange(existing, candidate),
     );
-    if (!isDuplicate) distinct.push(candidate);
+    if (!isDuplicate) distinctChanges.push(candidate);
   }
-  return distinct.map(({ bulkChange }) => bulkChange);
+  return distinctChanges.map(({ bulkChange }) => bulkChange);
 }
 
 type ReportedBulkChange = { readonly bulkChange: BulkChangeEvent };
@@ -354,26 +354,26 @@ export function describeCommon({
   commonAttributes,
   survivorAttributes,
   sample,
-  count: all,
+  count: instanceCount,
 }: AnnotatedBulkChange): string {
   const withAttribute = (attributeName: AttributeName): readonly CommonAttribute[] =>
     commonAttributes.filter((attribute) => attribute.name === attributeName);
   const commonParts = (['zone', 'host', 'version', 'member'] as const).flatMap((attributeName) => {
     const [topValue] = withAttribute(attributeName);
     if (topValue === undefined || topValue.count * 100 < sample * COMMON_PERCENT) return [];
-    const others = survivorAttributes?.find(
+    const survivorCount = survivorAttributes?.find(
       (survivors) => survivors.name === attributeName && survivors.value === topValue.value,
     )?.count;
     const parts = [
       ...(topValue.count === sample ? [] : [`${topValue.count} of ${sample}`]),
-      ...(others ? [`${count(others, 'other')} stayed`] : []),
+      ...(survivorCount ? [`${count(survivorCount, 'other')} stayed`] : []),
     ];
     const label = `${attributeName === 'member' ? 'attached through' : attributeName} ${topValue.value}`;
     return [
-      `${others === 0 ? 'all of ' : ''}${label}${parts.length ? ` (${parts.join('; ')})` : ''}`,
+      `${survivorCount === 0 ? 'all of ' : ''}${label}${parts.length ? ` (${parts.join('; ')})` : ''}`,
     ];
   });
-  const services = all === 1 ? [] : [formatBreakdown(withAttribute('service'), sample)];
+  const services = instanceCount === 1 ? [] : [formatBreakdown(withAttribute('service'), sample)];
   return [...commonParts, formatBreakdown(withAttribute('reason'), sample), ...services]
     .filter((part) => part !== '')
     .join('; ');
@@ -383,11 +383,16 @@ export function describeCommon({
  * Lists the most frequent values with their counts. A single value that covers all instances is
  * given without a count.
  */
-function formatBreakdown(shares: readonly CommonAttribute[], sample: number): string {
-  if (shares.length === 1 && shares[0]!.count === sample) return shares[0]!.value;
-  const rest = sample - shares.reduce((sum, attribute) => sum + attribute.count, 0);
-  const parts = shares.map((attribute) => `${attribute.value} ${attribute.count}`);
-  return [...parts, ...(rest > 0 && parts.length > 0 ? [count(rest, 'other')] : [])].join(', ');
+function formatBreakdown(attributeCounts: readonly CommonAttribute[], sampleSize: number): string {
+  if (attributeCounts.length === 1 && attributeCounts[0]!.count === sampleSize)
+    return attributeCounts[0]!.value;
+  const unlistedCount =
+    sampleSize - attributeCounts.reduce((sum, attribute) => sum + attribute.count, 0);
+  const parts = attributeCounts.map((attribute) => `${attribute.value} ${attribute.count}`);
+  return [
+    ...parts,
+    ...(unlistedCount > 0 && parts.length > 0 ? [count(unlistedCount, 'other')] : []),
+  ].join(', ');
 }
 
 /**
@@ -418,7 +423,7 @@ export async function annotateSurvivors(
   events: readonly TimelineEvent[],
 ): Promise<TimelineEvent[]> {
   const instancesByService = new Map<string, Promise<readonly Instance[] | undefined>>();
-  const read = (service: string) => {
+  const readInstancesCached = (service: string) => {
     const instances =
       instancesByService.get(service) ?? readInstances(service).catch(() => undefined);
     instancesByService.set(service, instances);
@@ -428,7 +433,7 @@ export async function annotateSurvivors(
     events.map(async (event) => {
       const services = isBulkDeparture(event) ? getAffectedServices(event) : undefined;
       if (!isBulkDeparture(event) || services === undefined) return event;
-      const instanceLists = (await Promise.all(services.map(read))).filter(
+      const instanceLists = (await Promise.all(services.map(readInstancesCached))).filter(
         (instances) => instances !== undefined,
       );
       if (instanceLists.length < services.length) return event;
@@ -460,9 +465,13 @@ function countSurvivors(
   );
   return commonAttributes.flatMap(({ name, value }) => {
     if (!(name in ATTRIBUTE_GETTERS)) return [];
-    const read = ATTRIBUTE_GETTERS[name as keyof typeof ATTRIBUTE_GETTERS];
+    const getAttribute = ATTRIBUTE_GETTERS[name as keyof typeof ATTRIBUTE_GETTERS];
     return [
-      { name, value, count: preexisting.filter((instance) => read(instance) === value).length },
+      {
+        name,
+        value,
+        count: preexisting.filter((instance) => getAttribute(instance) === value).length,
+      },
     ];
   });
 }

@@ -13,14 +13,14 @@ export function describeUp({ expected, up }: Pick<StateCounts, 'expected' | 'up'
 /** Formats all non-zero instance counts, such as "1 of 10 UP, 2 DRAINING". */
 export function describeStates(summary: StateCounts): string {
   const { starting, draining, down, suspect, lost } = summary;
-  const others = {
+  const countsByState = {
     STARTING: starting,
     DRAINING: draining,
     DOWN: down,
     SUSPECT: suspect,
     LOST: lost,
   };
-  const nonZeroStates = Object.entries(others).flatMap(([state, count]) =>
+  const nonZeroStates = Object.entries(countsByState).flatMap(([state, count]) =>
     count === 0 ? [] : [`${count} ${state}`],
   );
   return [describeUp(summary), ...nonZeroStates].join(', ');
@@ -36,8 +36,9 @@ export function describeRollout({ split, state, steps, reason }: Rollout): strin
   if (state === 'returned') return `${name} was rolled back: ${reason}`;
   const statusText = `${name} receives ${weight} % of the traffic`;
   if (state === 'done') return `${statusText}, and all steps are done`;
-  const next = steps.filter((step) => step > weight).map((step) => `${step} %`);
-  const nextSteps = next.length === 0 ? 'this is the last step' : `then ${next.join(', ')}`;
+  const remainingSteps = steps.filter((step) => step > weight).map((step) => `${step} %`);
+  const nextSteps =
+    remainingSteps.length === 0 ? 'this is the last step' : `then ${remainingSteps.join(', ')}`;
   return state === 'paused'
     ? `${statusText}, and is paused there; ${nextSteps}`
     : `${statusText}; ${nextSteps}`;

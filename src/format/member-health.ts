@@ -95,10 +95,10 @@ export function getApplyLag(
   memberViews: readonly MemberView[],
 ): number | undefined {
   if (isAbsent(row)) return undefined;
-  const committed = Math.max(
+  const highestCommitIndex = Math.max(
     ...memberViews.map(({ member, view }) => (view ?? member).commitIndex),
   );
-  return Math.max(0, committed - (row.view ?? row.member).appliedIndex);
+  return Math.max(0, highestCommitIndex - (row.view ?? row.member).appliedIndex);
 }
 
 /**
@@ -106,8 +106,8 @@ export function getApplyLag(
  * none, since the log need not start at index 1 and the difference would mislead.
  */
 export function describeLag(row: MemberView, memberViews: readonly MemberView[]): string {
-  const behind = getApplyLag(row, memberViews);
-  return behind && (row.view ?? row.member).appliedIndex === 0 ? 'all' : `${behind ?? ''}`;
+  const lagEntries = getApplyLag(row, memberViews);
+  return lagEntries && (row.view ?? row.member).appliedIndex === 0 ? 'all' : `${lagEntries ?? ''}`;
 }
 
 const getVoters = (memberViews: readonly MemberView[]) =>
@@ -133,10 +133,10 @@ export function describeFollowing(
   reference: ReferenceStatus,
   memberViews: readonly MemberView[],
 ): string {
-  const following = isQuorumUnderreported(reference, memberViews)
+  const followerCount = isQuorumUnderreported(reference, memberViews)
     ? `at least ${quorumSize(getVoters(memberViews).length)}`
     : countFollowing(reference, memberViews);
-  return `${following} of ${memberViews.length} members follow ${reference.leader}`;
+  return `${followerCount} of ${memberViews.length} members follow ${reference.leader}`;
 }
 
 /**
@@ -212,12 +212,14 @@ export function describeVersion(
   // be downgraded.
   const autoUpgradeNote = autoUpgrade ? ', raised automatically' : '';
   if (!views.some(supportsNextVersion)) return `${text}${autoUpgradeNote}`;
-  const behind = views.filter((row) => !supportsNextVersion(row)).map(({ member }) => member.name);
-  if (behind.length === 0)
+  const outdatedMemberNames = views
+    .filter((row) => !supportsNextVersion(row))
+    .map(({ member }) => member.name);
+  if (outdatedMemberNames.length === 0)
     return autoUpgrade
       ? `${text}, about to be raised`
       : `${text}; all members support the next version: \`rollcall upgrade\` raises it, after which no member can be downgraded`;
-  return `${text} until these members are upgraded too: ${behind.join(', ')}${autoUpgradeNote}`;
+  return `${text} until these members are upgraded too: ${outdatedMemberNames.join(', ')}${autoUpgradeNote}`;
 }
 
 /** Describes a member's current role in a word or two. */
@@ -356,7 +358,7 @@ const FAILURE_DETECTION_MS = 3_000;
  */
 export function findMaintenanceBlocker(
   { reference, members }: ClusterStatus,
-  committed: number,
+  committedRevision: number,
   getUnresponsiveMs: (name: string) => number,
 ): string | undefined {
   if (!reference.hasQuorum)
@@ -367,7 +369,7 @@ export function findMaintenanceBlocker(
     const issue = describeIssue(row, reference);
     if (issue !== undefined) return issue;
     if (!isDiskHealthy(row)) return `${name}: its disk is ${disk}`;
-    const isBehind = appliedIndex < committed;
+    const isBehind = appliedIndex < committedRevision;
     if (row.view === undefined && (isBehind || getUnresponsiveMs(name) < FAILURE_DETECTION_MS))
       return `${name} did not respond just now`;
     if (isBehind) return `${name} is catching up: ${getApplyLag(row, members)} entries behind`;

@@ -13,15 +13,15 @@ const NAMES_SHOWN_MAX = 3;
 export function tokenWarning(status: TokenStatus): MemberIssue | undefined {
   const { expiringTokens, expiringTokenCount, time } = status;
   const listedTokens = expiringTokens.slice(0, NAMES_SHOWN_MAX);
-  const [first] = listedTokens;
-  if (first === undefined) return undefined;
+  const [firstToken] = listedTokens;
+  if (firstToken === undefined) return undefined;
   const parts = listedTokens.map(
     ({ name, expiresAt }) => `token ${name} ${describeExpiry(expiresAt - time)}`,
   );
-  const others = expiringTokenCount - listedTokens.length;
-  if (others > 0) parts.push(`and ${count(others, 'other')}`);
+  const unlistedCount = expiringTokenCount - listedTokens.length;
+  if (unlistedCount > 0) parts.push(`and ${count(unlistedCount, 'other')}`);
   const hint =
-    `rotate with \`${rotateCommand(first.name)}\` and give the new token to its clients, ` +
+    `rotate with \`${rotateCommand(firstToken.name)}\` and give the new token to its clients, ` +
     'or revoke a token that is no longer needed';
   return { message: parts.join(', '), hint };
 }

@@ -19,13 +19,13 @@ export function parseSize(text: string): number | undefined {
 /** Formats a size with about three significant digits: 17 B, 3.4 KiB, 120 MiB. */
 export function describeSize(bytes: number): string {
   let value = bytes;
-  let unit = 0;
-  while (value >= UNIT_FACTOR && unit < UNITS.length - 1) {
+  let unitIndex = 0;
+  while (value >= UNIT_FACTOR && unitIndex < UNITS.length - 1) {
     value /= UNIT_FACTOR;
-    unit++;
+    unitIndex++;
   }
-  const digits = unit === 0 || value >= 100 ? 0 : 1;
-  return `${value.toFixed(digits)} ${UNITS[unit]}`;
+  const digits = unitIndex === 0 || value >= 100 ? 0 : 1;
+  return `${value.toFixed(digits)} ${UNITS[unitIndex]}`;
 }
 
 /** Formats a request latency with two or three significant digits: "0.25 ms", "42 ms", "1.2 s". */
@@ -60,8 +60,10 @@ function formatTwoUnits(
 /** Formats a local time, adding the date unless it is today: 14:02:11 or 2026-11-21 14:02:11. */
 export function describeTime(time: number, now: number): string {
   const date = new Date(time);
-  const clock = date.toTimeString().slice(0, 8);
-  return formatDate(date) === formatDate(new Date(now)) ? clock : `${formatDate(date)} ${clock}`;
+  const timeOfDay = date.toTimeString().slice(0, 8);
+  return formatDate(date) === formatDate(new Date(now))
+    ? timeOfDay
+    : `${formatDate(date)} ${timeOfDay}`;
 }
 
 /**
@@ -82,8 +84,8 @@ export function describeAge(time: number, now: number): string {
  */
 export function describeUntil(until: number, now: number): string {
   if (until === 0) return 'until `rollcall undrain`';
-  const remaining = until > now ? ` (${describeDuration(until - now)})` : '';
-  return `until ${describeTime(until, now)}${remaining}`;
+  const remainingText = until > now ? ` (${describeDuration(until - now)})` : '';
+  return `until ${describeTime(until, now)}${remainingText}`;
 }
 
 function formatDate(date: Date): string {

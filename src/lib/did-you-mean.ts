@@ -17,9 +17,9 @@ export function findSimilarNames(input: string, candidates: Iterable<string>): s
   // 1.
   const limit = text.length < 2 ? 0 : Math.min(DISTANCE_MAX, Math.max(1, (text.length / 3) | 0));
   const matches: { name: string; distance: number }[] = [];
-  let remaining = CANDIDATES_MAX;
+  let remainingCandidates = CANDIDATES_MAX;
   for (const name of candidates) {
-    if (remaining-- === 0) break;
+    if (remainingCandidates-- === 0) break;
     if (name === input) continue;
     const distance = similarityDistance(text, name.toLowerCase(), limit);
     if (distance !== undefined) matches.push({ name, distance });
@@ -34,8 +34,8 @@ export function findSimilarNames(input: string, candidates: Iterable<string>): s
  */
 export function formatDidYouMean(names: readonly string[]): string {
   if (names.length === 0) return '';
-  const last = names.at(-1)!;
-  const list = names.length === 1 ? last : `${names.slice(0, -1).join(', ')} or ${last}`;
+  const lastName = names.at(-1)!;
+  const list = names.length === 1 ? lastName : `${names.slice(0, -1).join(', ')} or ${lastName}`;
   return `; did you mean ${list}?`;
 }
 
@@ -87,13 +87,13 @@ function computeRow(
 ): number[] {
   const row = new Array<number>(b.length + 1).fill(limit + 1);
   row[0] = i;
-  const end = Math.min(b.length, i + limit);
-  for (let j = Math.max(1, i - limit); j <= end; j++) {
+  const lastColumn = Math.min(b.length, i + limit);
+  for (let j = Math.max(1, i - limit); j <= lastColumn; j++) {
     const cost = a[i - 1] === b[j - 1] ? 0 : 1;
-    let best = Math.min(lastRow[j]! + 1, row[j - 1]! + 1, lastRow[j - 1]! + cost);
+    let minDistance = Math.min(lastRow[j]! + 1, row[j - 1]! + 1, lastRow[j - 1]! + cost);
     const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-    if (isSwap) best = Math.min(best, secondLastRow[j - 2]! + 1);
-    row[j] = best;
+    if (isSwap) minDistance = Math.min(minDistance, secondLastRow[j - 2]! + 1);
+    row[j] = minDistance;
   }
   return row;
 }

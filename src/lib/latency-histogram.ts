@@ -152,8 +152,8 @@ const BOUNDS_US = Array.from({ length: LAST_STEP }, (_, step) => boundMs(step) *
  * can contain it.
  */
 const FIRST_STEPS = Array.from({ length: 32 }, (_, bits) => {
-  const first = BOUNDS_US.findIndex((bound) => bound >= 2 ** (bits - 1));
-  return first < 0 ? LAST_STEP : first;
+  const firstStep = BOUNDS_US.findIndex((bound) => bound >= 2 ** (bits - 1));
+  return firstStep < 0 ? LAST_STEP : firstStep;
 });
 
 /**
@@ -175,19 +175,19 @@ export function validateCallTimes(row: CallTimesRow, callsMax: number): string |
   const { failures, clientErrors, sumUs, maxUs, steps } = row;
   if (steps.length % 2 !== 0) return 'a histogram step has no count';
   let count = 0;
-  let last = -1;
+  let previousStep = -1;
   for (let i = 0; i < steps.length; i += 2) {
     const step = steps[i]!;
-    if (step <= last || step > LAST_STEP || steps[i + 1]! < 1)
+    if (step <= previousStep || step > LAST_STEP || steps[i + 1]! < 1)
       return 'histogram steps are out of order, out of range or empty';
     count += steps[i + 1]!;
-    last = step;
+    previousStep = step;
   }
   if (count < 1 || count > callsMax) return `implausible call count ${count}`;
   if (failures > count) return 'more failures than calls';
   if (failures + clientErrors > count) return 'more failures and client errors than calls';
   const isSumPlausible = sumUs >= maxUs && sumUs <= count * maxUs;
-  return isSumPlausible && findStep(maxUs) === last
+  return isSumPlausible && findStep(maxUs) === previousStep
     ? undefined
     : 'the latency sum or maximum does not match the histogram';
 }

@@ -99,10 +99,10 @@ export class GracefulShutdown {
    * after it stopped listening are destroyed.
    */
   async end(deadlineMs: number): Promise<void> {
-    const ended = this.#begin();
+    const shutdownPromise = this.#begin();
     await this.#stopped.promise;
     const cancel = startTimer(systemTime, deadlineMs, () => this.#drainer.forceClose());
-    await ended;
+    await shutdownPromise;
     cancel();
   }
 
@@ -116,13 +116,15 @@ export class GracefulShutdown {
     this.#quietMs = Math.max(0, ...participants.map(({ quietMs }) => quietMs));
     this.#drainer.begin();
     await Promise.allSettled(participants.map((participant) => participant.announceDraining()));
-    const finished = this.#finish();
+    const connectionsClosedPromise = this.#finish();
     this.#stopped.resolve();
-    await withTimeout(systemTime, DEREGISTER_DELAY_MS_MAX, finished);
-    const removed = Promise.allSettled(participants.map((participant) => participant.remove()));
-    await withTimeout(systemTime, DEREGISTER_WAIT_MS_MAX, removed);
+    await withTimeout(systemTime, DEREGISTER_DELAY_MS_MAX, connectionsClosedPromise);
+    const deregistrationPromise = Promise.allSettled(
+      participants.map((participant) => participant.remove()),
+    );
+    await withTimeout(systemTime, DEREGISTER_WAIT_MS_MAX, deregistrationPromise);
     this.#deregistered.resolve();
-    await Promise.all([removed, finished]);
+    await Promise.all([deregistrationPromise, connectionsClosedPromise]);
   }
 
   #finish(): Promise<void> {
@@ -133,10 +135,10 @@ export class GracefulShutdown {
 
 function createDeferred() {
   let resolve = (): void => undefined;
-  const pending = new Promise<void>((done) => {
+  const deferredPromise = new Promise<void>((done) => {
     resolve = done;
   });
-  return { promise: pending, resolve };
+  return { promise: deferredPromise, resolve };
 }
 
 const LISTEN_CHANNEL = 'tracing:net.server.listen:asyncStart';
@@ -230,10 +232,11 @@ type Interceptor = (callOriginal: Method, args: unknown[]) => unknown;
 /** Monkey-patches a method of `target`. Returns a function that restores the original behavior. */
 export function intercept(target: object, name: string, interceptor: Interceptor): () => void {
   const ownDescriptor = Object.getOwnPropertyDescriptor(target, name);
-  const original = Reflect.get(target, name) as Method;
+  const originalMethod = Reflect.get(target, name) as Method;
   let isRemoved = false;
   function method(this: unknown, ...args: unknown[]): unknown {
-    const callOriginal: Method = (...forwardedArgs) => Reflect.apply(original, this, forwardedArgs);
+    const callOriginal: Method = (...forwardedArgs) =>
+      Reflect.apply(originalMethod, this, forwardedArgs);
     return isRemoved ? callOriginal(...args) : interceptor(callOriginal, args);
   }
   const property = { value: method, configurable: true, writable: true };

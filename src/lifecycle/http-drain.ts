@@ -148,8 +148,8 @@ export class HttpDrain {
   };
 
   #getConnectionState(socket: Socket): ConnectionState {
-    const existing = this.#connections.get(socket);
-    if (existing !== undefined) return existing;
+    const existingState = this.#connections.get(socket);
+    if (existingState !== undefined) return existingState;
     const state: ConnectionState = {
       requests: 0,
       latestResponse: undefined,
@@ -169,14 +169,14 @@ export class HttpDrain {
    */
   async #closeServer(close: () => void): Promise<void> {
     const server = this.#server;
-    const finished = new Promise<void>((resolve) => {
+    const finishedPromise = new Promise<void>((resolve) => {
       this.#resolveFinished = resolve;
     });
     server.once('close', this.#resolveFinished).once('listening', this.#resolveFinished);
     const undo = intercept(server, 'closeIdleConnections', () => undefined);
     close();
     undo();
-    await finished;
+    await finishedPromise;
     server.off('close', this.#resolveFinished).off('listening', this.#resolveFinished);
   }
 
@@ -185,13 +185,13 @@ export class HttpDrain {
     // began and have sent no request since.
     if (this.#connections.size === 0) this.#server.closeIdleConnections();
     const nowMs = now();
-    const idle = [...this.#connections].filter(
+    const idleConnections = [...this.#connections].filter(
       ([socket, state]) => isIdle(socket, state) && nowMs - state.quietSinceMs >= quietMs,
     );
-    if (idle.length === 0) return;
+    if (idleConnections.length === 0) return;
     // Let pending data be read first: this process may have been paused while a request arrived.
     setImmediate(() => {
-      for (const [socket, state] of idle) if (isIdle(socket, state)) socket.destroy();
+      for (const [socket, state] of idleConnections) if (isIdle(socket, state)) socket.destroy();
     });
   }
 }

@@ -19,8 +19,8 @@ import { HttpDrain, isHttpServer } from './http-drain.js';
 const shutdownsByServer = new WeakMap<Closable, GracefulShutdown>();
 
 export function getGracefulShutdown(server: Closable): GracefulShutdown {
-  const existing = shutdownsByServer.get(server);
-  if (existing?.hasBegun === false) return existing;
+  const existingShutdown = shutdownsByServer.get(server);
+  if (existingShutdown?.hasBegun === false) return existingShutdown;
   const shutdown = new GracefulShutdown((hooks) => new NodeServerDrainer(server, hooks));
   shutdownsByServer.set(server, shutdown);
   return shutdown;

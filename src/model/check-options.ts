@@ -34,10 +34,10 @@ export function validateOptionNames(
       `${methodName}: options must be an object, got ${options === null ? 'null' : typeof options}`,
     );
   }
-  const unknown = findUnknownOption(options as OptionValues, schema, '');
-  if (unknown !== undefined) {
+  const unknownOption = findUnknownOption(options as OptionValues, schema, '');
+  if (unknownOption !== undefined) {
     throw invalidArgument(
-      `${methodName} has no option ${unknown}${formatOptionSuggestions(unknown, schema)}`,
+      `${methodName} has no option ${unknownOption}${formatOptionSuggestions(unknownOption, schema)}`,
     );
   }
 }
@@ -69,9 +69,9 @@ function findUnknownOption(
  * Builds the hint for an unknown option: the same name at its correct nesting level, otherwise
  * similar names, otherwise all valid names.
  */
-function formatOptionSuggestions(unknown: string, schema: OptionSchema): string {
+function formatOptionSuggestions(unknownOption: string, schema: OptionSchema): string {
   const optionPaths = listOptionPaths(schema, '');
-  const leafName = lastSegment(unknown);
+  const leafName = lastSegment(unknownOption);
   const sameNamePaths = optionPaths.filter(
     (name) => lastSegment(name).toLowerCase() === leafName.toLowerCase(),
   );

@@ -65,8 +65,10 @@ export function parseEpochToken(token: string): ClusterEpoch | undefined {
  * Returns whether the first epoch is a newer generation of the same cluster, and therefore
  * supersedes the second.
  */
-export function isLaterEpoch(later: ClusterEpoch, older: ClusterEpoch): boolean {
-  return later.clusterId === older.clusterId && later.generation > older.generation;
+export function isLaterEpoch(laterEpoch: ClusterEpoch, olderEpoch: ClusterEpoch): boolean {
+  return (
+    laterEpoch.clusterId === olderEpoch.clusterId && laterEpoch.generation > olderEpoch.generation
+  );
 }
 
 export function isSameEpoch(a: ClusterEpoch, b: ClusterEpoch): boolean {

@@ -40,8 +40,8 @@ export function minVersionForCommand(kind: CommandKind): number {
  * Lists the features that a cluster gains by upgrading between two versions, as far as this build
  * knows them.
  */
-export function listFeaturesBetween(from: number, to: number): readonly string[] {
-  return VERSION_FEATURES.slice(from - FIRST_VERSION + 1, to - FIRST_VERSION + 1);
+export function listFeaturesBetween(fromVersion: number, toVersion: number): readonly string[] {
+  return VERSION_FEATURES.slice(fromVersion - FIRST_VERSION + 1, toVersion - FIRST_VERSION + 1);
 }
 
 /** Throws NEWER_VERSION for a Raft configuration that only a newer build can read. */

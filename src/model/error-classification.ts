@@ -140,10 +140,11 @@ export function findResourceLimitHint(error: unknown): string | undefined {
  * server is not at fault.
  */
 export function appendResourceLimitHint(error: unknown): void {
-  const limit = findResourceLimitHint(error);
-  if (limit === undefined || !(error instanceof Error) || error.message.includes(limit)) return;
+  const limitHint = findResourceLimitHint(error);
+  if (limitHint === undefined || !(error instanceof Error) || error.message.includes(limitHint))
+    return;
   const { message, stack = '' } = error;
-  const messageWithHint = `${message}: ${limit}`;
+  const messageWithHint = `${message}: ${limitHint}`;
   const descriptor = { configurable: true, writable: true };
   Reflect.defineProperty(error, 'message', { ...descriptor, value: messageWithHint });
   Reflect.defineProperty(error, 'stack', {

@@ -28,8 +28,8 @@ export class BufferingLogger implements Logger {
   }
 
   /** Returns the buffered lines logged at or after the given time, oldest first. */
-  since(from: number): LogLine[] {
-    return [...this.#lines].filter(({ time }) => time >= from);
+  since(sinceMs: number): LogLine[] {
+    return [...this.#lines].filter(({ time }) => time >= sinceMs);
   }
 
   debug(fields: object, message: string): void {
@@ -50,8 +50,8 @@ export class BufferingLogger implements Logger {
     this.#log.error(fields, message);
   }
 
-  #record(level: LogLine['level'], { event, ...rest }: LogFields, message: string): void {
-    const text = formatLogLine(message, rest).slice(0, LOG_LINE_CHARACTERS_MAX);
+  #record(level: LogLine['level'], { event, ...detailFields }: LogFields, message: string): void {
+    const text = formatLogLine(message, detailFields).slice(0, LOG_LINE_CHARACTERS_MAX);
     this.#lines.push({ time: this.#now(), level, event, text });
     if (this.#lines.length > LOG_BUFFER_LINES_MAX) this.#lines.shift();
   }

@@ -84,8 +84,10 @@ export function quorumSize(voterCount: number): number {
  * reachable.
  */
 export function describeFailureTolerance(voters: number, alive: number): string {
-  const spare = alive - quorumSize(voters);
-  if (spare < 0) return `no quorum: ${alive} of ${voters} voters are reachable`;
-  if (spare === 0) return 'one more failure stops writes';
-  return spare === 1 ? 'survives 1 member failure' : `survives ${spare} member failures`;
+  const spareVoters = alive - quorumSize(voters);
+  if (spareVoters < 0) return `no quorum: ${alive} of ${voters} voters are reachable`;
+  if (spareVoters === 0) return 'one more failure stops writes';
+  return spareVoters === 1
+    ? 'survives 1 member failure'
+    : `survives ${spareVoters} member failures`;
 }

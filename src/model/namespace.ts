@@ -73,9 +73,9 @@ export function resolveNamespaceRoot(principal: {
  */
 export function findTokenNamespace(identities: readonly string[]): string | undefined {
   for (const identity of identities) {
-    const slash = identity.indexOf('/');
-    if (slash > 0 && identity.startsWith(TOKEN_IDENTITY_PREFIX))
-      return identity.slice(TOKEN_IDENTITY_PREFIX.length, slash);
+    const slashIndex = identity.indexOf('/');
+    if (slashIndex > 0 && identity.startsWith(TOKEN_IDENTITY_PREFIX))
+      return identity.slice(TOKEN_IDENTITY_PREFIX.length, slashIndex);
   }
   return undefined;
 }
@@ -110,10 +110,10 @@ export function toNamespaceName(root: string): string {
 }
 
 /** Returns the namespace root of a fully qualified path or name. */
-export function extractNamespaceRoot(qualified: string): string {
-  if (qualified.charCodeAt(0) !== ROOT_PREFIX_CODE) return ROOT;
-  const slash = qualified.indexOf('/');
-  return slash < 0 ? qualified : qualified.slice(0, slash);
+export function extractNamespaceRoot(qualifiedPath: string): string {
+  if (qualifiedPath.charCodeAt(0) !== ROOT_PREFIX_CODE) return ROOT;
+  const slashIndex = qualifiedPath.indexOf('/');
+  return slashIndex < 0 ? qualifiedPath : qualifiedPath.slice(0, slashIndex);
 }
 
 /**
@@ -132,16 +132,16 @@ export function qualifyName(root: string, name: string): string {
 }
 
 /** Strips the namespace root from a fully qualified path, yielding the path that clients see. */
-export function toClientPath(qualified: string): string {
-  if (qualified.charCodeAt(0) !== ROOT_PREFIX_CODE) return qualified;
-  const slash = qualified.indexOf('/');
-  return slash < 0 ? ROOT : qualified.slice(slash);
+export function toClientPath(qualifiedPath: string): string {
+  if (qualifiedPath.charCodeAt(0) !== ROOT_PREFIX_CODE) return qualifiedPath;
+  const slashIndex = qualifiedPath.indexOf('/');
+  return slashIndex < 0 ? ROOT : qualifiedPath.slice(slashIndex);
 }
 
-export function toClientName(qualified: string): string {
-  return qualified.charCodeAt(0) === ROOT_PREFIX_CODE
-    ? qualified.slice(qualified.indexOf('/') + 1)
-    : qualified;
+export function toClientName(qualifiedName: string): string {
+  return qualifiedName.charCodeAt(0) === ROOT_PREFIX_CODE
+    ? qualifiedName.slice(qualifiedName.indexOf('/') + 1)
+    : qualifiedName;
 }
 
 /** Removes a namespace's root from all fully qualified paths in a message. */
@@ -151,15 +151,15 @@ export function stripNamespaceRoot(root: string, text: string): string {
 }
 
 /** Returns an error message if the fully qualified path is invalid, otherwise undefined. */
-export function validateQualifiedPath(qualified: string): string | undefined {
-  const root = extractNamespaceRoot(qualified);
-  if (root === ROOT) return validatePath(qualified);
-  return validateNamespaceName(toNamespaceName(root)) ?? validatePath(toClientPath(qualified));
+export function validateQualifiedPath(qualifiedPath: string): string | undefined {
+  const root = extractNamespaceRoot(qualifiedPath);
+  if (root === ROOT) return validatePath(qualifiedPath);
+  return validateNamespaceName(toNamespaceName(root)) ?? validatePath(toClientPath(qualifiedPath));
 }
 
 /** Returns an error message if the fully qualified service name is invalid, otherwise undefined. */
-export function validateQualifiedName(qualified: string): string | undefined {
-  const root = extractNamespaceRoot(qualified);
+export function validateQualifiedName(qualifiedName: string): string | undefined {
+  const root = extractNamespaceRoot(qualifiedName);
   const namespaceError = root === ROOT ? undefined : validateNamespaceName(toNamespaceName(root));
-  return namespaceError ?? validateName(toClientName(qualified));
+  return namespaceError ?? validateName(toClientName(qualifiedName));
 }

@@ -39,9 +39,9 @@ export function validateName(name: string): string | undefined {
 /** Returns the parent's path, or undefined for a root. */
 export function parentPath(path: string): string | undefined {
   if (path === ROOT) return undefined;
-  const slash = path.lastIndexOf('/');
-  if (slash > 0) return path.slice(0, slash);
-  return slash === 0 ? ROOT : undefined;
+  const slashIndex = path.lastIndexOf('/');
+  if (slashIndex > 0) return path.slice(0, slashIndex);
+  return slashIndex === 0 ? ROOT : undefined;
 }
 
 /** Returns the last segment of a path, or an empty string for the root. */
@@ -65,13 +65,13 @@ export function isWithin(path: string, ancestor: string): boolean {
  * subtree is one contiguous range. Returns a negative number, zero or a positive number.
  */
 export function comparePaths(a: string, b: string): number {
-  const shorter = Math.min(a.length, b.length);
-  for (let i = 0; i < shorter; i++) {
-    const x = a.charCodeAt(i);
-    const y = b.charCodeAt(i);
-    if (x === y) continue;
-    if (x === SLASH) return -1;
-    return y === SLASH ? 1 : x - y;
+  const shorterLength = Math.min(a.length, b.length);
+  for (let i = 0; i < shorterLength; i++) {
+    const codeA = a.charCodeAt(i);
+    const codeB = b.charCodeAt(i);
+    if (codeA === codeB) continue;
+    if (codeA === SLASH) return -1;
+    return codeB === SLASH ? 1 : codeA - codeB;
   }
   return a.length - b.length;
 }
@@ -117,9 +117,9 @@ function validateSegments(path: string, sequential: boolean): string | undefined
   let start = 1;
   for (let i = 1; i <= path.length; i++) {
     if (i < path.length && path.charCodeAt(i) !== SLASH) continue;
-    const last = i === path.length;
-    if (i === start && !(last && sequential)) return 'path must not contain //';
-    if (!(last && sequential) && isRelative(path, start, i))
+    const isLastSegment = i === path.length;
+    if (i === start && !(isLastSegment && sequential)) return 'path must not contain //';
+    if (!(isLastSegment && sequential) && isRelative(path, start, i))
       return 'path must not contain . or .. as a name';
     start = i + 1;
   }

@@ -54,16 +54,16 @@ export async function listenForClients(
     logger,
     time,
     protocols,
-    onConnection: (accepted) => {
-      if (!isPlaintextOnly && !(accepted.socket instanceof TLSSocket))
-        metrics.plaintext(name, accepted.socket);
-      const connection = connectionsByOrigin.get(formatRemoteAddress(accepted.socket));
+    onConnection: (acceptedConnection) => {
+      if (!isPlaintextOnly && !(acceptedConnection.socket instanceof TLSSocket))
+        metrics.plaintext(name, acceptedConnection.socket);
+      const connection = connectionsByOrigin.get(formatRemoteAddress(acceptedConnection.socket));
       const keep: Client['keep'] = (identities) =>
         connection === undefined ||
         connections.markAuthorized(connection, identities, () =>
           service.access.isOperator(identities),
         );
-      onConnection({ ...accepted, keep });
+      onConnection({ ...acceptedConnection, keep });
     },
   });
   const { address, close } = await listenOnAll(listen, (socket) => {

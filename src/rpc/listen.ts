@@ -24,9 +24,9 @@ export async function listenOnAll(
   const listeners: Server[] = [];
   let port = requestedPort;
   let lastError: unknown;
-  for (const resolved of await lookup(host, { all: true })) {
+  for (const resolvedAddress of await lookup(host, { all: true })) {
     try {
-      const listener = await listen({ host: resolved.address, port }, accept);
+      const listener = await listen({ host: resolvedAddress.address, port }, accept);
       listeners.push(listener);
       port = (listener.address() as AddressInfo).port;
     } catch (error) {

@@ -132,12 +132,14 @@ export class MessageWriter {
   }
 
   #reserve(extraBytes: number): void {
-    const needed = this.#length + extraBytes;
-    if (needed <= this.#bytes.length) return;
+    const requiredBytes = this.#length + extraBytes;
+    if (requiredBytes <= this.#bytes.length) return;
     // Allocate some slack, because small fields usually follow a large value.
-    const grown = Buffer.allocUnsafe(Math.max(needed + INITIAL_CAPACITY, this.#bytes.length * 2));
-    this.#bytes.copy(grown, 0, 0, this.#length);
-    this.#bytes = grown;
+    const largerBuffer = Buffer.allocUnsafe(
+      Math.max(requiredBytes + INITIAL_CAPACITY, this.#bytes.length * 2),
+    );
+    this.#bytes.copy(largerBuffer, 0, 0, this.#length);
+    this.#bytes = largerBuffer;
   }
 }
 

@@ -56,16 +56,16 @@ export function loadRoot(files: readonly string[]): protobuf.Root {
   const names = new Set(files);
   for (const name of names) {
     const { imports = [] } = protobuf.parse(readProto(name), root, { keepCase: false });
-    for (const imported of imports) names.add(imported);
+    for (const importedFile of imports) names.add(importedFile);
   }
   return root;
 }
 
 export function listMessageTypes(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   const types: protobuf.Type[] = [];
-  for (const nested of namespace.nestedArray) {
-    if (nested instanceof protobuf.Type) types.push(nested);
-    if (nested instanceof protobuf.Namespace) types.push(...listMessageTypes(nested));
+  for (const nestedObject of namespace.nestedArray) {
+    if (nestedObject instanceof protobuf.Type) types.push(nestedObject);
+    if (nestedObject instanceof protobuf.Namespace) types.push(...listMessageTypes(nestedObject));
   }
   return types;
 }
@@ -203,14 +203,14 @@ class NumberReader extends protobuf.BufferReader {
   override string(): string {
     const start = this.pos + 0;
     const length = this.uint32();
-    const from = this.pos;
-    const end = from + length;
+    const textStart = this.pos;
+    const end = textStart + length;
     if (end > this.len)
       throw new RangeError(`string at offset ${start} extends past the end of the message`);
     this.pos = end;
     const bytes = this.buf as Buffer;
-    const text = bytes.toString('utf8', from, end);
-    if (text.includes(REPLACEMENT_CHARACTER) && !isUtf8(bytes.subarray(from, end))) {
+    const text = bytes.toString('utf8', textStart, end);
+    if (text.includes(REPLACEMENT_CHARACTER) && !isUtf8(bytes.subarray(textStart, end))) {
       throw new RangeError(`string at offset ${start} is not valid UTF-8`);
     }
     return text;
@@ -297,8 +297,8 @@ const layoutCache = new WeakMap<protobuf.Type, MessageLayout>();
  * is cheap: one pass without allocations.
  */
 function getMessageLayout(type: protobuf.Type): MessageLayout {
-  const cached = layoutCache.get(type);
-  if (cached !== undefined) return cached;
+  const cachedLayout = layoutCache.get(type);
+  if (cachedLayout !== undefined) return cachedLayout;
   const layout: (FieldLayout | undefined)[] = [];
   layoutCache.set(type, layout);
   for (const field of type.fieldsArray) layout[field.id] = toFieldLayout(field);
@@ -402,10 +402,10 @@ class WireFormatValidator {
   }
 
   #readVarint32(end: number): number {
-    const first = this.#bytes[this.#offset];
-    if (first !== undefined && first < 0x80 && this.#offset < end) {
+    const firstByte = this.#bytes[this.#offset];
+    if (firstByte !== undefined && firstByte < 0x80 && this.#offset < end) {
       this.#offset++;
-      return first;
+      return firstByte;
     }
     return this.#readMultiByteVarint32(end);
   }
@@ -452,8 +452,8 @@ const validatorCache = new WeakMap<protobuf.Type, OutgoingValidator>();
  * Semantic validation is left to the cluster.
  */
 function getOutgoingValidator(type: protobuf.Type): OutgoingValidator {
-  const cached = validatorCache.get(type);
-  if (cached !== undefined) return cached;
+  const cachedValidator = validatorCache.get(type);
+  if (cachedValidator !== undefined) return cachedValidator;
   const fields = new Map<string, OutgoingValidator>();
   const validate = (value: unknown): string | undefined => validateMessage(fields, value);
   validatorCache.set(type, validate);

@@ -36,9 +36,9 @@ export function createConditionLogger({ logger, clock, diskSpace }: ConditionLog
   };
   const tick = (core: Core): void => {
     const { voters } = core.raft.configuration;
-    const quarantined = core.hasQuorum ? [] : quarantinedVoters(core).map(({ name }) => name);
-    const isHalted = voters.length - quarantined.length < quorumSize(voters.length);
-    if (hasBecomeActive('halted', isHalted)) logHalted(logger, quarantined, voters.length);
+    const quarantinedNames = core.hasQuorum ? [] : quarantinedVoters(core).map(({ name }) => name);
+    const isHalted = voters.length - quarantinedNames.length < quorumSize(voters.length);
+    if (hasBecomeActive('halted', isHalted)) logHalted(logger, quarantinedNames, voters.length);
     const { divergence } = core.parts.integrity;
     if (divergence === undefined && activeConditions.has('split'))
       logger.warn(
@@ -66,10 +66,10 @@ export function createConditionLogger({ logger, clock, diskSpace }: ConditionLog
  * Logs that too many voters have damaged disks to elect a leader. The cluster halts rather than
  * guess at its state.
  */
-function logHalted(logger: Logger, quarantined: readonly string[], voters: number): void {
+function logHalted(logger: Logger, quarantinedNames: readonly string[], voterCount: number): void {
   logger.error(
-    { event: 'quarantine.halted', quarantined, voters },
-    `halted: ${quarantined.length} of ${voters} voters are quarantined, so no leader can be elected; ` +
+    { event: 'quarantine.halted', quarantined: quarantinedNames, voters: voterCount },
+    `halted: ${quarantinedNames.length} of ${voterCount} voters are quarantined, so no leader can be elected; ` +
       "see each voter's log for which disk was damaged and where",
   );
 }

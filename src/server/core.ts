@@ -128,14 +128,14 @@ export class Core {
     const { voters, learners } = this.raft.configuration;
     return [...voters, ...learners].map((member): MemberView => {
       const { id, peerAddress: configuredAddress } = member;
-      const configured = { configuredAddress, isVoter: voters.includes(member) };
+      const configurationFields = { configuredAddress, isVoter: voters.includes(member) };
       if (id === self)
-        return { status: this.status(), reachable: true, silentMs: 0, ...configured };
+        return { status: this.status(), reachable: true, silentMs: 0, ...configurationFields };
       const status = this.peers.statuses.get(id)?.status ?? placeholderStatus(member);
       const reachable = this.peers.isReachable(id, this.#nowMs);
       const silentMs =
         this.#nowMs - (this.peers.statuses.get(id)?.atMs ?? Number.NEGATIVE_INFINITY);
-      return { status, reachable, silentMs, ...configured };
+      return { status, reachable, silentMs, ...configurationFields };
     });
   }
 
@@ -346,14 +346,14 @@ export class Core {
    * Returns the last messages to send before this member stops serving because its state is corrupt
    * (fencing). It hands over leadership, and makes no more disk writes or client responses.
    */
-  #fence(fence: DigestMismatch): Effects {
+  #fence(mismatch: DigestMismatch): Effects {
     const { leadership, raft, outgoing } = this.parts;
     leadership.transferLeadership();
     raft.resign();
     outgoing.sendAll(raft.takeReady()?.send ?? []);
     const sends = outgoing.take();
     const emptyEffects = { persists: [], install: undefined, liftQuarantine: false };
-    return { ...emptyEffects, sends, fence };
+    return { ...emptyEffects, sends, fence: mismatch };
   }
 
   #process(ready: Ready, persists: Persist[]): void {
@@ -497,8 +497,9 @@ function createProposer({ self, boot, describeSelf }: CoreOptions): Proposer {
 function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock, wake, sessionEnded, accessDenied } = options;
   const proposer = createProposer(options);
-  const base = createBaseParts(options, core);
-  const { state, raft, peers, outgoing, changes, writeAdmission, rounds, proposals, recent } = base;
+  const baseParts = createBaseParts(options, core);
+  const { state, raft, peers, outgoing, changes, writeAdmission, rounds, proposals, recent } =
+    baseParts;
   const timestamps = new MonotonicTimestamps(clock, () => applier.time);
   const stampMs = (): number => timestamps.next();
   const append = proposals.instrument((batch) => raft.propose(batch, stampMs()) !== undefined);
@@ -548,8 +549,8 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer };
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {
-    ...base,
-    ...createMembershipComponents(options, core, base, upgrades),
+    ...baseParts,
+    ...createMembershipComponents(options, core, baseParts, upgrades),
     clients,
     applier,
     leading,

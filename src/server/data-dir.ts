@@ -50,13 +50,13 @@ export function validateDataDirOwner(
  */
 export function describeIgnoredInitialMembers(
   { initialConfiguration, clusterEpoch }: Identity,
-  { initialMembers: listed, joinVia = [] }: ConfiguredMembership,
+  { initialMembers: listedMembers, joinVia = [] }: ConfiguredMembership,
 ): string | undefined {
   // Ignore listed members that are also join addresses: they joined later and are expected to be
   // missing from the original list.
   const isOriginalMember = (member: InitialMember) =>
     initialConfiguration.voters.some((voter) => voter.name === member.name);
-  const initialMembers = listed.filter(
+  const initialMembers = listedMembers.filter(
     (member) => isOriginalMember(member) || !joinVia.includes(member.peerAddress),
   );
   const canCompare = initialMembers.length > 0 && initialConfiguration.voters.length > 0;

@@ -72,10 +72,10 @@ export interface RunningMember {
  * bootstrap.
  */
 export async function startMember(config: MemberConfig): Promise<RunningMember> {
-  const closing = new AbortController();
-  const { signal } = closing;
+  const closeController = new AbortController();
+  const { signal } = closeController;
   const signals = config.signal === undefined ? [signal] : [config.signal, signal];
-  const shared: ProcessResources = {
+  const processResources: ProcessResources = {
     time: config.time ?? systemTime,
     metrics: createMetrics(VERSION),
     connections: new ConnectionLimiter(config.maxConnections),
@@ -83,54 +83,55 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
     listenerAddresses: [],
     signal: AbortSignal.any(signals),
   };
-  if (config.tls !== undefined) shared.metrics.certificate(config.tls.source);
+  if (config.tls !== undefined) processResources.metrics.certificate(config.tls.source);
   const fencingLimit = new FencingLimit();
-  let current = await bootMember(config, shared);
+  let runtime = await bootMember(config, processResources);
   let isRestarting = false;
   /** Resolves when the restart in progress has completed or failed. */
-  let restarting: Promise<void> | undefined;
-  let closed: Promise<void> | undefined;
+  let restartPromise: Promise<void> | undefined;
+  let closePromise: Promise<void> | undefined;
   let fail!: (error: Error) => void;
   const failed = new Promise<Error>((resolve) => {
     fail = resolve;
   });
   const restart = async (): Promise<void> => {
-    const peerListen = current.transport.address;
-    const listenerAddresses = current.protocolServers.map(({ address }) => address);
+    const peerListen = runtime.transport.address;
+    const listenerAddresses = runtime.protocolServers.map(({ address }) => address);
     isRestarting = true;
-    await shutDownImmediately(current);
-    if (closed !== undefined) return;
+    await shutDownImmediately(runtime);
+    if (closePromise !== undefined) return;
     config.logger.warn({ event: 'member.restarted' }, 'restarting the member in the same process');
-    current = await bootMember(config, { ...shared, peerListen, listenerAddresses });
+    runtime = await bootMember(config, { ...processResources, peerListen, listenerAddresses });
     isRestarting = false;
-    restarting = undefined;
+    restartPromise = undefined;
     watchForFailure();
   };
   const watchForFailure = (): void => {
-    current.assembled.member.failed.then((error) => {
-      if (closed !== undefined) return;
-      const isFinal = !(error instanceof Fenced) || !fencingLimit.allows(shared.time.nowMs());
+    runtime.assembled.member.failed.then((error) => {
+      if (closePromise !== undefined) return;
+      const isFinal =
+        !(error instanceof Fenced) || !fencingLimit.allows(processResources.time.nowMs());
       if (isFinal) return fail(error);
-      restarting = restart().catch(fail);
+      restartPromise = restart().catch(fail);
     });
   };
   const close = async (): Promise<void> => {
-    closing.abort();
-    await restarting;
-    if (!isRestarting) await shutDownGracefully(current);
+    closeController.abort();
+    await restartPromise;
+    if (!isRestarting) await shutDownGracefully(runtime);
   };
   watchForFailure();
   return {
     get service() {
-      return current.assembled.member;
+      return runtime.assembled.member;
     },
     get protocolServers() {
-      return current.protocolServers;
+      return runtime.protocolServers;
     },
-    metrics: shared.metrics,
+    metrics: processResources.metrics,
     close: () => {
-      closed ??= close();
-      return closed;
+      closePromise ??= close();
+      return closePromise;
     },
     failed,
   };
@@ -227,15 +228,18 @@ const LISTENER_CLOSE_TIMEOUT_MS = 2_000;
  * Starts the member's storage, consensus and protocol servers, and resolves when it is serving. On
  * first start, this waits for cluster bootstrap.
  */
-async function bootMember(config: MemberConfig, shared: ProcessResources): Promise<MemberRuntime> {
+async function bootMember(
+  config: MemberConfig,
+  processResources: ProcessResources,
+): Promise<MemberRuntime> {
   const storage = await openStorage(config.dataDir, {
-    clock: shared.time,
-    onSync: (ms) => shared.metrics.fsync(ms / 1000),
+    clock: processResources.time,
+    onSync: (ms) => processResources.metrics.fsync(ms / 1000),
   });
   await restrictDataDirPermissions(config.dataDir, config.logger);
   const cleanups: (() => Promise<void>)[] = [() => storage.close()];
   try {
-    return await runStartup({ config, shared, storage, cleanups });
+    return await runStartup({ config, shared: processResources, storage, cleanups });
   } catch (error) {
     for (const close of cleanups.reverse()) await close().catch(() => {});
     if (!(error instanceof JoinTargetGoneError)) throw error;
@@ -244,7 +248,7 @@ async function bootMember(config: MemberConfig, shared: ProcessResources): Promi
     {},
     'the cluster that this member was joining is gone; looking for its successor',
   );
-  return bootMember(config, shared);
+  return bootMember(config, processResources);
 }
 
 /** Thrown when the cluster, or cluster epoch, that a new member was joining no longer exists. */
@@ -389,8 +393,8 @@ async function joinIfNeeded(
   const isVoter = (): boolean =>
     member.core.raft.configuration.voters.some(({ id }) => id === memberId);
   if (via === undefined || isVoter()) return;
-  const joined = new AbortController();
-  const joining = joinCluster({
+  const joinController = new AbortController();
+  const joinResult = joinCluster({
     self: { id: memberId, name, peerAddress },
     clusterEpoch: clusterEpoch!,
     via,
@@ -401,10 +405,10 @@ async function joinIfNeeded(
       applied: member.core.tree.revision,
     }),
     hasNoData: member.hasNoData,
-    signal: AbortSignal.any([shared.signal, joined.signal]),
+    signal: AbortSignal.any([shared.signal, joinController.signal]),
   }).catch((error: Error) => error);
-  const failure = await Promise.race([joining, member.failed]);
-  joined.abort();
+  const failure = await Promise.race([joinResult, member.failed]);
+  joinController.abort();
   if (failure === undefined) return;
   const { endedBy, ...identity } = storage.identity!;
   const isFinal = endedBy !== undefined || isRollcallError(failure, 'WRONG_CLUSTER');
@@ -502,23 +506,23 @@ async function startProtocolServers(
 /**
  * Shuts down gracefully: transfers leadership, closes the listeners and finishes pending writes.
  */
-async function shutDownGracefully(current: MemberRuntime): Promise<void> {
-  const { assembled, protocolServers } = current;
+async function shutDownGracefully(runtime: MemberRuntime): Promise<void> {
+  const { assembled, protocolServers } = runtime;
   await assembled.member.leave(LEADER_TRANSFER_TIMEOUT_MS);
   await Promise.all(protocolServers.map((server) => server.close(LISTENER_CLOSE_TIMEOUT_MS)));
   assembled.member.stop();
-  await closeTransportAndStorage(current);
+  await closeTransportAndStorage(runtime);
 }
 
 /**
  * Shuts down without waiting for clients or peers. Used after the member has stopped on its own.
  */
-async function shutDownImmediately(current: MemberRuntime): Promise<void> {
-  const { assembled, protocolServers } = current;
+async function shutDownImmediately(runtime: MemberRuntime): Promise<void> {
+  const { assembled, protocolServers } = runtime;
   assembled.member.stop();
   await Promise.all(protocolServers.map((server) => server.close(0)));
   await assembled.checkpointer.suspend();
-  await closeTransportAndStorage(current);
+  await closeTransportAndStorage(runtime);
 }
 
 async function closeTransportAndStorage({

@@ -327,8 +327,8 @@ export class Member implements Service, TransportHandler {
     this.#isStepScheduled = false;
     this.#runOrStop(() => {
       this.#perform(this.core.settle());
-      const applied = this.#isStopped ? undefined : this.core.apply();
-      if (applied !== undefined) this.#perform(applied);
+      const applyEffects = this.#isStopped ? undefined : this.core.apply();
+      if (applyEffects !== undefined) this.#perform(applyEffects);
       if (!this.#isStopped) this.core.respondToClients();
     });
   }
@@ -396,8 +396,8 @@ export class Member implements Service, TransportHandler {
   #install(installRequest: NonNullable<Effects['install']>): void {
     const { logger, installer } = this.#deps;
     installer.install(installRequest).then(
-      (installed) => {
-        this.#pendingInstall = installed;
+      (installedCheckpoint) => {
+        this.#pendingInstall = installedCheckpoint;
         this.#switchToInstalledState();
       },
       (error) => {
@@ -438,11 +438,11 @@ export class Member implements Service, TransportHandler {
    * own removal is waiting for the response.
    */
   #disconnectRemovedMembers(): void {
-    const { committedConfiguration: settled } = this.core.raft;
-    if (settled === this.#lastSettledConfig) return;
-    this.#lastSettledConfig = settled;
-    for (const id of settled.removed ?? []) this.#deps.transport.disconnectMember(id);
-    if (settled.removed?.includes(this.#self)) this.#stopAfterRemoval();
+    const { committedConfiguration: committedConfig } = this.core.raft;
+    if (committedConfig === this.#lastSettledConfig) return;
+    this.#lastSettledConfig = committedConfig;
+    for (const id of committedConfig.removed ?? []) this.#deps.transport.disconnectMember(id);
+    if (committedConfig.removed?.includes(this.#self)) this.#stopAfterRemoval();
   }
 
   /**

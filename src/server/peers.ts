@@ -113,19 +113,20 @@ export class Peers {
     const voters = withAddresses(configuration.voters).filter(
       ({ peerAddress }) => !learnerAddresses.has(peerAddress),
     );
-    const others = [...voters, ...learners];
+    const configuredPeers = [...voters, ...learners];
     const status = leader === undefined ? undefined : this.#statuses.get(leader)?.status;
-    if (status === undefined || this.isConfigured(status.id)) return others;
+    if (status === undefined || this.isConfigured(status.id)) return configuredPeers;
     const { id, name, peerAddress } = status;
-    return [...others, { id, name, peerAddress }];
+    return [...configuredPeers, { id, name, peerAddress }];
   }
 
   /**
    * Returns a peer's best known address. If this member now uses that address itself, the two may
    * have swapped addresses, so this member's previous address is returned instead.
    */
-  #resolveAddress({ id, peerAddress: configured }: ConfiguredMember): string {
-    const address = this.#discoveredAddresses.get(id) ?? this.#reportedAddress(id) ?? configured;
+  #resolveAddress({ id, peerAddress: configuredAddress }: ConfiguredMember): string {
+    const address =
+      this.#discoveredAddresses.get(id) ?? this.#reportedAddress(id) ?? configuredAddress;
     if (address !== this.#ownAddress()) return address;
     return this.#members.find((member) => member.id === this.#self)?.peerAddress ?? address;
   }
@@ -169,10 +170,10 @@ export class Peers {
 
   recordStatus(from: MemberId, status: MemberStatus, nowMs: number): void {
     if (status.id !== from) return;
-    const previous = this.#statuses.get(from);
-    if (previous === undefined) this.#pruneUnconfigured();
+    const previousStatus = this.#statuses.get(from);
+    if (previousStatus === undefined) this.#pruneUnconfigured();
     const wasDiscovered = this.#discoveredAddresses.delete(from);
-    if (wasDiscovered || previous?.status.peerAddress !== status.peerAddress)
+    if (wasDiscovered || previousStatus?.status.peerAddress !== status.peerAddress)
       this.#lastLinkedConfig = undefined;
     this.#statuses.set(from, { status, atMs: nowMs });
     const { appliedIndex } = status;
@@ -204,8 +205,9 @@ export class Peers {
    */
   getPeerRecord(id: MemberId): RememberedProgress {
     const { followers, commitIndex } = this.#raft;
-    const acknowledged = followers.find((follower) => follower.id === id)?.matchIndex ?? NO_INDEX;
-    const highestIndex = Math.max(acknowledged, this.#applied.get(id) ?? NO_INDEX);
+    const acknowledgedIndex =
+      followers.find((follower) => follower.id === id)?.matchIndex ?? NO_INDEX;
+    const highestIndex = Math.max(acknowledgedIndex, this.#applied.get(id) ?? NO_INDEX);
     const index = asIndex(Math.min(highestIndex, commitIndex));
     const isRemoved = this.#raft.committedConfiguration.removed?.includes(id) ?? false;
     return { term: this.#terms.get(id) ?? NO_TERM, index, ...(isRemoved && { isRemoved }) };
@@ -346,8 +348,13 @@ export class SlowReaders implements PollerTracker {
   recordPoll(service: string, neededMs: number): void {
     const needsMs = Math.ceil(neededMs);
     if (needsMs <= DRAIN_WAIT_MS_MIN) return;
-    const previous = this.#slowest.get(service);
-    if (previous !== undefined && previous.needsMs > needsMs && this.#isRecent(previous)) return;
+    const slowestPoller = this.#slowest.get(service);
+    if (
+      slowestPoller !== undefined &&
+      slowestPoller.needsMs > needsMs &&
+      this.#isRecent(slowestPoller)
+    )
+      return;
     this.#slowest.set(service, { needsMs, atMs: this.#clock.nowMs() });
   }
 
@@ -360,18 +367,20 @@ export class SlowReaders implements PollerTracker {
     for (const [service, slowest] of this.#slowest)
       if (!this.#isRecent(slowest)) this.#slowest.delete(service);
     if (this.#slowest.size === 0) return NO_SLOW_READERS;
-    const all = [...this.#slowest].map(([service, { needsMs }]) => ({ service, needsMs }));
-    all.sort((a, b) => b.needsMs - a.needsMs);
-    const firstOmitted = all[POLLED_SERVICES_REPORTED_MAX];
+    const pollerDelays = [...this.#slowest].map(([service, { needsMs }]) => ({ service, needsMs }));
+    pollerDelays.sort((a, b) => b.needsMs - a.needsMs);
+    const firstOmitted = pollerDelays[POLLED_SERVICES_REPORTED_MAX];
     return firstOmitted === undefined
-      ? all
-      : [...all.slice(0, POLLED_SERVICES_REPORTED_MAX), { ...firstOmitted, service: '' }];
+      ? pollerDelays
+      : [...pollerDelays.slice(0, POLLED_SERVICES_REPORTED_MAX), { ...firstOmitted, service: '' }];
   }
 
   waitMs(service: string): number {
     let needsMs = DRAIN_WAIT_MS_MIN;
-    const others = [...this.#peers.statuses.values()].map(({ status }) => status.slowReaders);
-    for (const readers of [this.toStatusEntries(), ...others])
+    const peerPollerDelays = [...this.#peers.statuses.values()].map(
+      ({ status }) => status.slowReaders,
+    );
+    for (const readers of [this.toStatusEntries(), ...peerPollerDelays])
       for (const reader of readers)
         if (reader.service === service || reader.service === '')
           needsMs = Math.max(needsMs, reader.needsMs);

@@ -77,8 +77,8 @@ export class AccessTable {
   intern(entries: readonly AclEntry[]): AccessList {
     if (entries.length === 0) return OPEN_ACCESS;
     const text = JSON.stringify(entries.map((e) => [e.scheme, e.id, e.permissions]));
-    const existing = this.#byText.get(text);
-    if (existing !== undefined) return existing;
+    const existingAcl = this.#byText.get(text);
+    if (existingAcl !== undefined) return existingAcl;
     const rules = entries.map(compileAclEntry);
     this.hasSeenIpEntry ||= entries.some(({ scheme }) => scheme === 'ip');
     const id = ++this.#lastId;
@@ -179,14 +179,14 @@ export function resolveAcl(
   if (authenticatedIdentities.length === 0) {
     return aclRejection('INVALID_ARGUMENT', 'the auth scheme requires an authenticated client');
   }
-  const resolved: AclEntry[] = [];
+  const resolvedAcl: AclEntry[] = [];
   for (const entry of acl) {
-    if (entry.scheme !== 'auth') resolved.push(entry);
+    if (entry.scheme !== 'auth') resolvedAcl.push(entry);
     else
       for (const identity of authenticatedIdentities)
-        resolved.push(toAclEntry(identity, entry.permissions));
+        resolvedAcl.push(toAclEntry(identity, entry.permissions));
   }
-  if (resolved.length <= ACL_ENTRIES_MAX) return resolved;
+  if (resolvedAcl.length <= ACL_ENTRIES_MAX) return resolvedAcl;
   return aclRejection('TOO_LARGE', `ACL has more than ${ACL_ENTRIES_MAX} entries`);
 }
 
@@ -216,14 +216,14 @@ function isAddressIn(range: IpRange, identity: string): boolean {
 }
 
 function redactDigest(entry: AclEntry): AclEntry {
-  const colon = entry.id.indexOf(':');
-  if (entry.scheme !== 'digest' || colon < 0) return entry;
-  return { ...entry, id: `${entry.id.slice(0, colon)}:x` };
+  const colonIndex = entry.id.indexOf(':');
+  if (entry.scheme !== 'digest' || colonIndex < 0) return entry;
+  return { ...entry, id: `${entry.id.slice(0, colonIndex)}:x` };
 }
 
 function toAclEntry(identity: string, permissions: number): AclEntry {
-  const colon = identity.indexOf(':');
-  return { scheme: identity.slice(0, colon), id: identity.slice(colon + 1), permissions };
+  const colonIndex = identity.indexOf(':');
+  return { scheme: identity.slice(0, colonIndex), id: identity.slice(colonIndex + 1), permissions };
 }
 
 function aclRejection(code: RejectedOutcome['code'], detail: string): RejectedOutcome {

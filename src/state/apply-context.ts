@@ -223,10 +223,10 @@ export class ApplyContext {
     isNew: boolean,
     bytes: number,
   ): RejectedOutcome | undefined {
-    const exceeded = this.state.quotas.findExceeded(paths, isNew, bytes);
-    if (exceeded === undefined) return undefined;
-    const { path, limits } = exceeded.row;
-    const usageText = `${path} contains ${exceeded.nodes} nodes and ${exceeded.bytes} bytes`;
+    const exceededQuota = this.state.quotas.findExceeded(paths, isNew, bytes);
+    if (exceededQuota === undefined) return undefined;
+    const { path, limits } = exceededQuota.row;
+    const usageText = `${path} contains ${exceededQuota.nodes} nodes and ${exceededQuota.bytes} bytes`;
     const quota = `its quota is ${limits.nodes || 'unlimited'} nodes and ${limits.bytes || 'unlimited'} bytes`;
     return rejected('QUOTA_EXCEEDED', `${paths.at(-1)}: ${usageText}, ${quota}`);
   }

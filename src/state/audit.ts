@@ -53,12 +53,12 @@ class AuditPartition {
   size = 0;
 
   add(record: AuditRecord): void {
-    const name = getActorKey(record);
-    const actorEntries = this.#byActor.get(name) ?? {
+    const actorKey = getActorKey(record);
+    const actorEntries = this.#byActor.get(actorKey) ?? {
       usage: this.#getOrCreateUsage(record),
       entries: [],
     };
-    this.#byActor.set(name, actorEntries);
+    this.#byActor.set(actorKey, actorEntries);
     actorEntries.entries.push(record);
     actorEntries.usage.count++;
     this.size++;
@@ -69,29 +69,30 @@ class AuditPartition {
    * of their entries is evicted.
    */
   evictOne(): AuditRecord {
-    let busiest: ActorEntries = { usage: { count: 0 }, entries: [] };
+    let busiestActor: ActorEntries = { usage: { count: 0 }, entries: [] };
     for (const actorEntries of this.#byActor.values())
-      if (shouldEvictFirst(actorEntries, busiest)) busiest = actorEntries;
-    const oldest = busiest.entries.shift()!;
-    if (busiest.entries.length === 0) this.#byActor.delete(getActorKey(oldest));
-    if (--busiest.usage.count === 0) this.#usageByQuotaKey.delete(getQuotaKey(oldest));
+      if (shouldEvictFirst(actorEntries, busiestActor)) busiestActor = actorEntries;
+    const oldestRecord = busiestActor.entries.shift()!;
+    if (busiestActor.entries.length === 0) this.#byActor.delete(getActorKey(oldestRecord));
+    if (--busiestActor.usage.count === 0) this.#usageByQuotaKey.delete(getQuotaKey(oldestRecord));
     this.size--;
-    return oldest;
+    return oldestRecord;
   }
 
   #getOrCreateUsage(record: AuditRecord): QuotaKeyUsage {
-    const name = getQuotaKey(record);
-    const usage = this.#usageByQuotaKey.get(name) ?? { count: 0 };
-    this.#usageByQuotaKey.set(name, usage);
+    const quotaKey = getQuotaKey(record);
+    const usage = this.#usageByQuotaKey.get(quotaKey) ?? { count: 0 };
+    this.#usageByQuotaKey.set(quotaKey, usage);
     return usage;
   }
 }
 
-function shouldEvictFirst({ usage, entries }: ActorEntries, other: ActorEntries): boolean {
-  const difference = usage.count - other.usage.count || entries.length - other.entries.length;
+function shouldEvictFirst({ usage, entries }: ActorEntries, otherActor: ActorEntries): boolean {
+  const difference =
+    usage.count - otherActor.usage.count || entries.length - otherActor.entries.length;
   return (
     difference > 0 ||
-    (difference === 0 && entries[0]!.row.revision < other.entries[0]!.row.revision)
+    (difference === 0 && entries[0]!.row.revision < otherActor.entries[0]!.row.revision)
   );
 }
 

@@ -142,25 +142,26 @@ export class ChildList<Child extends ListedChild> {
   #split(chunkIndex: number, position: number): void {
     const chunk = this.#chunks[chunkIndex]!;
     const isAppend = chunkIndex === this.#chunks.length - 1 && position === chunk.length - 1;
-    const upper = chunk.splice(isAppend ? chunk.length - 1 : chunk.length >>> 1);
-    this.#chunks.splice(chunkIndex + 1, 0, upper);
+    const upperChunk = chunk.splice(isAppend ? chunk.length - 1 : chunk.length >>> 1);
+    this.#chunks.splice(chunkIndex + 1, 0, upperChunk);
   }
 
   #merge(chunkIndex: number): void {
     const chunk = this.#chunks[chunkIndex]!;
-    const next = this.#chunks[chunkIndex + 1];
+    const nextChunk = this.#chunks[chunkIndex + 1];
     if (chunk.length === 0) {
       this.#chunks.splice(chunkIndex, 1);
-    } else if (next !== undefined && chunk.length + next.length <= CHUNK_MERGED_MAX) {
-      this.#chunks.splice(chunkIndex, 2, chunk.concat(next));
+    } else if (nextChunk !== undefined && chunk.length + nextChunk.length <= CHUNK_MERGED_MAX) {
+      this.#chunks.splice(chunkIndex, 2, chunk.concat(nextChunk));
     }
   }
 
   #appendToCreationOrder(child: Child): void {
-    const order = this.#byCreation;
-    if (order === undefined) return;
-    const last = order.at(-1);
-    if (last === undefined || compareByCreation(last, child) < 0) order.push(child);
+    const childrenByCreation = this.#byCreation;
+    if (childrenByCreation === undefined) return;
+    const newestChild = childrenByCreation.at(-1);
+    if (newestChild === undefined || compareByCreation(newestChild, child) < 0)
+      childrenByCreation.push(child);
     else this.#byCreation = undefined;
   }
 }

@@ -111,8 +111,9 @@ export class DepartureTable {
   /** Returns a service's departures, oldest first, optionally only those of one instance id. */
   listForService(service: string, id?: string): Departure[] {
     const list = this.#byService.get(service) ?? [];
-    const matching = id === undefined ? list : list.filter(({ details }) => details.id === id);
-    return matching.map((record) => record.departure());
+    const matchingRecords =
+      id === undefined ? list : list.filter(({ details }) => details.id === id);
+    return matchingRecords.map((record) => record.departure());
   }
 
   /** Yields the departures of all services after a revision, in departure order. */
@@ -122,8 +123,8 @@ export class DepartureTable {
   }
 
   add(details: DepartureDetails, endpoint: Endpoint | Uint8Array): void {
-    const last = this.#order.at(-1);
-    const ordinal = last?.details.revision === details.revision ? last.ordinal + 1 : 0;
+    const lastRecord = this.#order.at(-1);
+    const ordinal = lastRecord?.details.revision === details.revision ? lastRecord.ordinal + 1 : 0;
     const record = new DepartureRecord(details, ordinal, endpoint);
     if (endpoint instanceof Uint8Array) this.#tracker.addUnhashedBytes(endpoint.length);
     const list = this.#append(record);
@@ -234,14 +235,14 @@ export function keepLatestPerService(
 ): readonly PendingDeparture[] {
   if (departures.length <= DEPARTURES_PER_SERVICE_MAX) return departures;
   const counts = new Map<NodeRecord | undefined, number>();
-  const retained: PendingDeparture[] = [];
+  const retainedDepartures: PendingDeparture[] = [];
   for (let i = departures.length - 1; i >= 0; i--) {
     const departure = departures[i]!;
     const count = counts.get(departure.node.parent) ?? 0;
     counts.set(departure.node.parent, count + 1);
-    if (count < DEPARTURES_PER_SERVICE_MAX) retained.push(departure);
+    if (count < DEPARTURES_PER_SERVICE_MAX) retainedDepartures.push(departure);
   }
-  return retained.reverse();
+  return retainedDepartures.reverse();
 }
 
 /**

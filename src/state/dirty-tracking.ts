@@ -188,10 +188,10 @@ export class Digest {
   }
 
   flush(): void {
-    const pending = this.#pending;
-    if (pending.length === 0) return;
+    const pendingRows = this.#pending;
+    if (pendingRows.length === 0) return;
     this.#pending = [];
-    for (const row of pending) {
+    for (const row of pendingRows) {
       row.isHashStale = false;
       this.#hash(row);
       this.#replace(row);
@@ -235,9 +235,9 @@ export function replaceDigestPart(
   stateDigest: string,
   { before, after }: { readonly before: string; readonly after: string },
 ): string {
-  const computeLane = (from: number): string => {
+  const computeLane = (hexOffset: number): string => {
     const [total, oldPart, newPart] = [stateDigest, before, after].map((text) =>
-      Number.parseInt(text.slice(from, from + 8), 16),
+      Number.parseInt(text.slice(hexOffset, hexOffset + 8), 16),
     );
     return hex32((total! - oldPart! + newPart!) >>> 0);
   };
@@ -405,8 +405,8 @@ export class DirtyTracker {
   }
 
   #mark(row: TrackedRow): void {
-    const frozen = this.#frozen;
-    if (frozen !== undefined) frozen.encodeIfPending(row);
+    const frozenRows = this.#frozen;
+    if (frozenRows !== undefined) frozenRows.encodeIfPending(row);
     row.dirtyGeneration = this.#generation;
     this.#dirty.push(row);
     this.#dirtyCount++;

@@ -80,16 +80,16 @@ export class EventHistory {
   ): EventHistoryPage | 'compacted' {
     if (revision < this.#compactRevision) return 'compacted';
     const batches: EventBatch[] = [];
-    let through = revision;
+    let scannedRevision = revision;
     let position = this.#ring.firstAbove(revision);
     for (let remaining = page.scanMax; remaining > 0 && position < this.#ring.length; remaining--) {
       const batch = this.#ring.batchAt(position);
-      const matching = filterBatch(batch, matches);
-      if (matching !== undefined) batches.push(matching);
-      through = batch.revision;
+      const matchingBatch = filterBatch(batch, matches);
+      if (matchingBatch !== undefined) batches.push(matchingBatch);
+      scannedRevision = batch.revision;
       position += batch.events.length;
     }
-    return { batches, through: position === this.#ring.length ? page.now : through };
+    return { batches, through: position === this.#ring.length ? page.now : scannedRevision };
   }
 
   #isOverLimit(): boolean {

@@ -116,8 +116,8 @@ export class EventRing {
   /** Returns the batch that starts at a position. Repeated calls return the same object. */
   batchAt(position: number): EventBatch {
     const firstSlot = this.#toSlot(position);
-    const cached = this.#batchObjects[firstSlot];
-    if (cached !== undefined) return cached;
+    const cachedBatch = this.#batchObjects[firstSlot];
+    if (cachedBatch !== undefined) return cachedBatch;
     const revision = asRevision(this.#revisions[firstSlot]!);
     const events: NodeEvent[] = [];
     for (let index = position; index < this.#length; index++) {
@@ -136,31 +136,34 @@ export class EventRing {
 
   #write(slot: number, event: NodeEvent): void {
     const numbers = this.#numbers;
-    const base = slot * FIELDS_PER_EVENT;
+    const slotOffset = slot * FIELDS_PER_EVENT;
     this.#paths[slot] = event.path;
     this.#bytes[slot] = event.bytes;
-    numbers[base + ORDINAL] = event.ordinal;
-    numbers[base + TYPE] = TYPE_CODES[event.type];
-    numbers[base + CAUSE] = CAUSE_CODES[event.cause];
-    numbers[base + ACL_ID] = event.aclId;
-    numbers[base + CHILD_COUNT] = event.childCount;
-    numbers[base + OFFSET] = event.offset;
+    numbers[slotOffset + ORDINAL] = event.ordinal;
+    numbers[slotOffset + TYPE] = TYPE_CODES[event.type];
+    numbers[slotOffset + CAUSE] = CAUSE_CODES[event.cause];
+    numbers[slotOffset + ACL_ID] = event.aclId;
+    numbers[slotOffset + CHILD_COUNT] = event.childCount;
+    numbers[slotOffset + OFFSET] = event.offset;
   }
 
   #read(slot: number, revision: Revision): NodeEvent {
     const numbers = this.#numbers;
-    const base = slot * FIELDS_PER_EVENT;
-    const type = TYPES[numbers[base + TYPE]!]!;
-    const cause = CAUSES[numbers[base + CAUSE]!]!;
+    const slotOffset = slot * FIELDS_PER_EVENT;
+    const type = TYPES[numbers[slotOffset + TYPE]!]!;
+    const cause = CAUSES[numbers[slotOffset + CAUSE]!]!;
     const node = {
       path: this.#paths[slot]!,
-      aclId: numbers[base + ACL_ID]!,
-      childCount: numbers[base + CHILD_COUNT]!,
+      aclId: numbers[slotOffset + ACL_ID]!,
+      childCount: numbers[slotOffset + CHILD_COUNT]!,
       bytes: this.#bytes[slot]!,
-      offset: numbers[base + OFFSET]!,
+      offset: numbers[slotOffset + OFFSET]!,
       large: undefined,
     };
-    return new NodeEvent({ type, cause }, node, { revision, ordinal: numbers[base + ORDINAL]! });
+    return new NodeEvent({ type, cause }, node, {
+      revision,
+      ordinal: numbers[slotOffset + ORDINAL]!,
+    });
   }
 
   #grow(): void {

@@ -57,8 +57,8 @@ export class HiddenNodes {
    * session timed out.
    */
   visibleStat(path: string, stat: NodeStat): NodeStat {
-    const hidden = this.mayExist ? this.childrenOf(path).length : 0;
-    return hidden === 0 ? stat : { ...stat, childCount: stat.childCount - hidden };
+    const hiddenCount = this.mayExist ? this.childrenOf(path).length : 0;
+    return hiddenCount === 0 ? stat : { ...stat, childCount: stat.childCount - hiddenCount };
   }
 
   /**
@@ -101,14 +101,14 @@ export class HiddenNodes {
  * Returns the name list without the omitted names. Unaffected chunks keep their object identity,
  * and thereby their cached encoding.
  */
-function omitNames(list: NameList, omitted: ReadonlySet<string>): NameList {
-  if (omitted.size === 0) return list;
+function omitNames(list: NameList, omittedNames: ReadonlySet<string>): NameList {
+  if (omittedNames.size === 0) return list;
   const parts = list.parts.map((part) => {
     const chunkNames = Array.from({ length: part.size }, (_, index) => part.at(index));
-    const visibleNames = chunkNames.filter((name) => !omitted.has(name));
+    const visibleNames = chunkNames.filter((name) => !omittedNames.has(name));
     if (visibleNames.length === chunkNames.length) return part;
     return { size: visibleNames.length, at: (index: number) => visibleNames[index]! };
   });
-  const omittedBytes = [...omitted].reduce((sum, name) => sum + name.length, 0);
-  return { size: list.size - omitted.size, bytes: list.bytes - omittedBytes, parts };
+  const omittedBytes = [...omittedNames].reduce((sum, name) => sum + name.length, 0);
+  return { size: list.size - omittedNames.size, bytes: list.bytes - omittedBytes, parts };
 }

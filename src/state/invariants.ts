@@ -86,17 +86,17 @@ function checkNode(node: NodeRecord, state: TreeState): void {
 function checkChildren(node: NodeRecord, state: TreeState): number {
   if (node.children === undefined) return 0;
   const cursor = node.children.cursor();
-  let previous = '';
+  let previousPath = '';
   let count = 0;
   for (let child = cursor.next(); child !== undefined; child = cursor.next()) {
-    assert(child.path > previous, 'children out of order');
+    assert(child.path > previousPath, 'children out of order');
     assert(state.nodes.get(child.path) === child, 'listed child is not in the table');
     assert(child.parent === node, 'listed child has a different parent');
     assert(
       child.stat.sequence < node.createCount,
       'child sequence is not below the create count of its parent',
     );
-    previous = child.path;
+    previousPath = child.path;
     count++;
   }
   assert(count === node.children.size && count > 0, 'count of children is wrong');
@@ -118,18 +118,19 @@ function checkSession(session: SessionRecord, state: TreeState): void {
   }
   const { window } = session.asRow();
   for (let i = 0; i < window.length; i++) {
-    const expected = session.lastSeq - window.length + 1 + i;
-    assert(window[i]!.seq === expected, 'gap in the session deduplication window');
+    const expectedSeq = session.lastSeq - window.length + 1 + i;
+    assert(window[i]!.seq === expectedSeq, 'gap in the session deduplication window');
   }
 }
 
 /** Checks that each slab's live byte count equals the size of the rows stored in it. */
 function checkSlabs(state: TreeState): void {
-  const live = new Map<Slab, number>();
+  const liveBytesBySlab = new Map<Slab, number>();
   for (const node of state.nodes.values()) {
-    live.set(node.slab, (live.get(node.slab) ?? 0) + bytesInSlab(node));
+    liveBytesBySlab.set(node.slab, (liveBytesBySlab.get(node.slab) ?? 0) + bytesInSlab(node));
   }
-  for (const [slab, bytes] of live) assert(slab.live === bytes, 'slab live byte count is wrong');
+  for (const [slab, bytes] of liveBytesBySlab)
+    assert(slab.live === bytes, 'slab live byte count is wrong');
 }
 
 /** Checks that each ACL's reference count equals the number of nodes that use it. */
@@ -220,14 +221,17 @@ function checkQuota(quota: QuotaRecord, state: TreeState): void {
 
 /** Checks that the incremental digest equals one recomputed from scratch. */
 function checkDigest(state: TreeState): void {
-  const recomputed = new Digest();
-  for (const node of state.nodes.values()) recomputed.recount(node);
+  const recomputedDigest = new Digest();
+  for (const node of state.nodes.values()) recomputedDigest.recount(node);
   for (const session of state.sessions.values()) {
     const copy = SessionRecord.load(session.asRow());
     assert(copy !== undefined, 'session deduplication window cannot be loaded');
-    recomputed.recount(copy);
+    recomputedDigest.recount(copy);
   }
   for (const table of Object.values(state.tables))
-    for (const row of table.records()) recomputed.recount(row);
-  assert(recomputed.toHex() === state.tracker.digest.toHex(), 'digest does not match the rows');
+    for (const row of table.records()) recomputedDigest.recount(row);
+  assert(
+    recomputedDigest.toHex() === state.tracker.digest.toHex(),
+    'digest does not match the rows',
+  );
 }

@@ -74,11 +74,11 @@ export function readChildren(
   const principal = getRestrictedPrincipal(request, path, state);
   if (!canRead(parent, principal)) return 'denied';
   const page = new PageBuilder(state, request, principal);
-  const next =
+  const nextChild =
     request.order === 'creation'
       ? iterateByCreation(parent, request.after)
       : iterateByName(parent, request.after);
-  return page.fill(next);
+  return page.fill(nextChild);
 }
 
 /**
@@ -143,9 +143,9 @@ export interface ServicesRequest {
 export function readServices(state: TreeState, request: ServicesRequest) {
   const services: { name: string; count: number; expected: number }[] = [];
   const subtreeRoot = state.nodes.get(qualifyPath(request.root ?? ROOT, SERVICES_ROOT));
-  const next =
+  const nextService =
     subtreeRoot === undefined ? () => undefined : iterateByName(subtreeRoot, request.after);
-  for (let node = next(); node !== undefined; node = next()) {
+  for (let node = nextService(); node !== undefined; node = nextService()) {
     const name = lastPathSegment(node.path);
     if (request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
@@ -206,19 +206,21 @@ class PageBuilder {
 type NodeIterator = () => NodeRecord | undefined;
 
 function iterateByName(parent: NodeRecord, after: string | undefined): NodeIterator {
-  const from = after === undefined ? '' : childPath(parent.path, after);
-  const cursor = parent.children?.cursor(from);
+  const startPath = after === undefined ? '' : childPath(parent.path, after);
+  const cursor = parent.children?.cursor(startPath);
   return () => {
     const node = cursor?.next();
-    return node !== undefined && node.path === from ? cursor?.next() : node;
+    return node !== undefined && node.path === startPath ? cursor?.next() : node;
   };
 }
 
 function iterateByCreation(parent: NodeRecord, after: CreationOrder | undefined): NodeIterator {
-  const order = parent.children?.byCreation() ?? [];
+  const childrenByCreation = parent.children?.byCreation() ?? [];
   let index =
-    after === undefined ? 0 : countBefore(order, (node) => compareByCreation(node, after) <= 0);
-  return () => order[index++];
+    after === undefined
+      ? 0
+      : countBefore(childrenByCreation, (node) => compareByCreation(node, after) <= 0);
+  return () => childrenByCreation[index++];
 }
 
 /**
@@ -242,10 +244,10 @@ class SubtreeWalker {
   }
 
   next(): NodeRecord | undefined {
-    const first = this.#first;
-    if (first !== undefined) {
+    const firstNode = this.#first;
+    if (firstNode !== undefined) {
       this.#first = undefined;
-      return this.#descend(first);
+      return this.#descend(firstNode);
     }
     for (let level = this.#levels.at(-1); level !== undefined; level = this.#levels.at(-1)) {
       const node = level.next();
@@ -289,6 +291,6 @@ class SubtreeWalker {
  */
 function childOnPath(parent: string, path: string): string {
   const start = parent === '/' ? 1 : parent.length + 1;
-  const slash = path.indexOf('/', start);
-  return slash < 0 ? path : path.slice(0, slash);
+  const slashIndex = path.indexOf('/', start);
+  return slashIndex < 0 ? path : path.slice(0, slashIndex);
 }

@@ -53,11 +53,11 @@ export class StateLoader {
 
   #addRow(row: Row): boolean {
     if (isNodeRow(row)) return this.#addNode(row);
-    const decoded = decodeRow(row);
-    if (decoded === undefined || decoded.table === 'node') return false;
-    if (decoded.table === 'session') return this.#addSession(decoded);
-    const table: { load(row: never): TrackedRow } = this.#state.tables[decoded.table];
-    this.#state.tracker.digest.include(table.load(decoded as never), row.key, row.value);
+    const decodedRow = decodeRow(row);
+    if (decodedRow === undefined || decodedRow.table === 'node') return false;
+    if (decodedRow.table === 'session') return this.#addSession(decodedRow);
+    const table: { load(row: never): TrackedRow } = this.#state.tables[decodedRow.table];
+    this.#state.tracker.digest.include(table.load(decodedRow as never), row.key, row.value);
     return true;
   }
 
@@ -105,8 +105,8 @@ export class StateLoader {
 
   /** Returns the parent node. The last parent is cached, because siblings arrive consecutively. */
   #findParent(path: string): NodeRecord | undefined {
-    const last = this.#lastParent;
-    if (last !== undefined && isChild(path, last.path)) return last;
+    const lastParent = this.#lastParent;
+    if (lastParent !== undefined && isChild(path, lastParent.path)) return lastParent;
     this.#lastParent = this.#state.nodes.get(parentPath(path)!);
     return this.#lastParent;
   }

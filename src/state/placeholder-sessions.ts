@@ -77,16 +77,16 @@ export function endSessionKeepingInstances(
   applyContext: ApplyContext,
 ): boolean {
   const { state } = applyContext;
-  const retained: { readonly node: NodeRecord; readonly data: Uint8Array }[] = [];
+  const retainedNodes: { readonly node: NodeRecord; readonly data: Uint8Array }[] = [];
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
     const data = getRetainedData(node);
     if (data === undefined) applyContext.delete(node, cause);
-    else retained.push({ node, data });
+    else retainedNodes.push({ node, data });
   }
   state.removeSession(session);
-  if (retained.length === 0) return false;
+  if (retainedNodes.length === 0) return false;
   createPlaceholderSession(session, { id, placeholderKind }, applyContext);
-  for (const { node, data } of retained)
+  for (const { node, data } of retainedNodes)
     applyContext.transferOwnership(node, { owner: id, data }, placeholderKind);
   return true;
 }

@@ -76,8 +76,8 @@ export class QuotaTable extends PathTable<QuotaRecord> {
    */
   findExceeded(paths: readonly string[], isNew: boolean, bytes: number): QuotaRecord | undefined {
     for (const record of this.#findCoveringQuotas(paths.at(-1)!)) {
-      const added = isNew ? paths.filter((path) => isWithin(path, record.row.path)).length : 0;
-      if (exceeds(record.nodes, added, record.row.limits.nodes)) return record;
+      const addedNodes = isNew ? paths.filter((path) => isWithin(path, record.row.path)).length : 0;
+      if (exceeds(record.nodes, addedNodes, record.row.limits.nodes)) return record;
       if (exceeds(record.bytes, bytes, record.row.limits.bytes)) return record;
     }
     return undefined;
@@ -88,11 +88,11 @@ export class QuotaTable extends PathTable<QuotaRecord> {
    * ancestors, so in that case all quotas are scanned instead.
    */
   #findCoveringQuotas(path: string): readonly QuotaRecord[] {
-    const covering: QuotaRecord[] = [];
+    const coveringQuotas: QuotaRecord[] = [];
     if (path.length > ANCESTOR_LOOKUP_PATH_LENGTH_MAX) {
       for (const record of this.byPath.values())
-        if (isWithin(path, record.row.path)) covering.push(record);
-      return covering.sort((a, b) => b.row.path.length - a.row.path.length);
+        if (isWithin(path, record.row.path)) coveringQuotas.push(record);
+      return coveringQuotas.sort((a, b) => b.row.path.length - a.row.path.length);
     }
     for (
       let ancestor: string | undefined = path;
@@ -100,14 +100,14 @@ export class QuotaTable extends PathTable<QuotaRecord> {
       ancestor = parentPath(ancestor)
     ) {
       const record = this.byPath.get(ancestor);
-      if (record !== undefined) covering.push(record);
+      if (record !== undefined) coveringQuotas.push(record);
     }
-    return covering;
+    return coveringQuotas;
   }
 }
 
-function exceeds(current: number, added: number, limit: number): boolean {
-  return limit > 0 && added > 0 && current + added > limit;
+function exceeds(currentUsage: number, addedUsage: number, limit: number): boolean {
+  return limit > 0 && addedUsage > 0 && currentUsage + addedUsage > limit;
 }
 
 /**
@@ -120,17 +120,17 @@ export function countSubtree(
   quotas?: QuotaTable,
   mayEnter: (node: NodeRecord) => boolean = () => true,
 ): SubtreeUsage | undefined {
-  const total = { nodes: 0, bytes: 0 };
-  const pending = [subtreeRoot];
+  const totalUsage = { nodes: 0, bytes: 0 };
+  const pendingNodes = [subtreeRoot];
   let visitedCount = 0;
-  for (let node = pending.pop(); node !== undefined; node = pending.pop()) {
+  for (let node = pendingNodes.pop(); node !== undefined; node = pendingNodes.pop()) {
     if (++visitedCount > SUBTREE_WALK_NODES_MAX) return undefined;
     const quotaUsage = quotas?.get(node.path);
-    total.nodes += quotaUsage === undefined ? 1 : quotaUsage.nodes;
-    total.bytes += quotaUsage === undefined ? node.dataLength : quotaUsage.bytes;
+    totalUsage.nodes += quotaUsage === undefined ? 1 : quotaUsage.nodes;
+    totalUsage.bytes += quotaUsage === undefined ? node.dataLength : quotaUsage.bytes;
     if (quotaUsage !== undefined || node.children === undefined || !mayEnter(node)) continue;
     if (visitedCount + node.children.size > SUBTREE_WALK_NODES_MAX) return undefined;
-    node.children.appendTo(pending);
+    node.children.appendTo(pendingNodes);
   }
-  return total;
+  return totalUsage;
 }

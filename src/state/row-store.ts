@@ -238,9 +238,9 @@ export class RowStore {
  * record that has no row.
  */
 export function bytesInSlab({ bytes, offset, large }: StoredRow): number {
-  const header = readLength(bytes, offset);
-  if (header === 0) return 0;
-  return LENGTHS_BYTES + header + (large === undefined ? readLength(bytes, offset + 4) : 0);
+  const headerLength = readLength(bytes, offset);
+  if (headerLength === 0) return 0;
+  return LENGTHS_BYTES + headerLength + (large === undefined ? readLength(bytes, offset + 4) : 0);
 }
 
 function readLength(bytes: Uint8Array, offset: number): number {

@@ -112,9 +112,9 @@ export class ServiceMembers {
   toInstance({ path, data, revision, claimRevision }: SuspectRow): Instance {
     const { nodes, overrides } = this.#state;
     const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
-    const unlisted = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
+    const defaultStatFields = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
     const stat = nodes.get(path)?.stat ?? {
-      ...unlisted,
+      ...defaultStatFields,
       modifyRevision: revision,
       incarnation: claimRevision,
     };
@@ -145,8 +145,8 @@ export class ServiceMembers {
 
   #getAddressKey(node: NodeRecord): string {
     const revision = readStatField(node, 'modifyRevision');
-    const cached = this.#addresses.get(node);
-    if (cached?.revision === revision) return cached.key;
+    const cachedAddress = this.#addresses.get(node);
+    if (cachedAddress?.revision === revision) return cachedAddress.key;
     const key = addressKey(node);
     this.#addresses.set(node, { revision, key });
     return key;
@@ -154,12 +154,12 @@ export class ServiceMembers {
 
   #getMember(node: NodeRecord): ServiceMember | undefined {
     const revision = readStatField(node, 'modifyRevision');
-    let decoded = this.#decoded.get(node);
-    if (decoded?.revision !== revision) {
-      decoded = { revision, ...decodeMember(node) };
-      this.#decoded.set(node, decoded);
+    let cacheEntry = this.#decoded.get(node);
+    if (cacheEntry?.revision !== revision) {
+      cacheEntry = { revision, ...decodeMember(node) };
+      this.#decoded.set(node, cacheEntry);
     }
-    return decoded.member && this.#applyOverride(node.path, decoded.member);
+    return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
   }
 
   #applyOverride<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {

@@ -120,9 +120,9 @@ export class SessionRecord extends PlainRow implements SessionFields {
    */
   static load({ window, ...fields }: SessionRow): SessionRecord | undefined {
     const session = new SessionRecord({ ...fields, secretHash: fields.secretHash.slice() });
-    let expected = session.lastSeq - window.length;
+    let expectedSeq = session.lastSeq - window.length;
     for (const storedOutcome of window) {
-      if (storedOutcome.seq !== ++expected) return undefined;
+      if (storedOutcome.seq !== ++expectedSeq) return undefined;
       session.#push(storedOutcome);
     }
     return session;

@@ -87,9 +87,9 @@ const DRY_RUN_ORIGIN = { member: asMemberId('0'.repeat(16)), boot: 0, number: 1 
 const SKIPPED: ApplyResult = { applied: undefined, events: NO_EVENTS };
 
 export class Tree extends TreeView {
-  constructor(options: EventHistoryOptions = {}, loaded?: TreeState) {
-    super(loaded ?? new TreeState(options));
-    if (loaded === undefined) this.state.tracker.markCreated(this.state.nodes.root);
+  constructor(options: EventHistoryOptions = {}, loadedState?: TreeState) {
+    super(loadedState ?? new TreeState(options));
+    if (loadedState === undefined) this.state.tracker.markCreated(this.state.nodes.root);
   }
 
   /** Creates the initial state of a new cluster at the given cluster version. */
@@ -116,9 +116,9 @@ export class Tree extends TreeView {
     if (!this.state.origins.accept(envelope.origin)) return SKIPPED;
     const applyContext = new ApplyContext(this.state, envelope, context);
     const earlyResult = admitRequest(applyContext, bodyHash);
-    const applied = earlyResult ?? this.#execute(body, bodyHash, applyContext);
+    const commandResult = earlyResult ?? this.#execute(body, bodyHash, applyContext);
     this.state.tracker.flush();
-    return this.#finish(applied, applyContext);
+    return this.#finish(commandResult, applyContext);
   }
 
   /**
@@ -234,18 +234,23 @@ export class Tree extends TreeView {
     return { outcome, revision: applyContext.revision };
   }
 
-  #finish(applied: CommandResult, applyContext: ApplyContext): ApplyResult {
+  #finish(commandResult: CommandResult, applyContext: ApplyContext): ApplyResult {
     const { events, sessionChange, revision, dataBytes, missingGrant, departures } = applyContext;
     if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
     if (missingGrant === undefined && departures === undefined)
       return sessionChange === undefined
-        ? { applied, events }
-        : { applied, events, session: sessionChange };
+        ? { applied: commandResult, events }
+        : { applied: commandResult, events, session: sessionChange };
     const optionalFields = {
       ...(missingGrant !== undefined && { missingGrant }),
       ...(departures && { departures }),
     };
-    return { applied, events, ...optionalFields, ...(sessionChange && { session: sessionChange }) };
+    return {
+      applied: commandResult,
+      events,
+      ...optionalFields,
+      ...(sessionChange && { session: sessionChange }),
+    };
   }
 }
 

@@ -22,19 +22,19 @@ export function findExpiringTokens(
 ): ExpiringToken[] {
   // Collect the identities that sessions use lazily. The scan is needed only if a short-lived token
   // is about to expire.
-  let inUse: ReadonlySet<string> | undefined;
+  let identitiesInUse: ReadonlySet<string> | undefined;
   const isInUse = (identity: string): boolean => {
-    inUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
-    return inUse.has(identity);
+    identitiesInUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
+    return identitiesInUse.has(identity);
   };
-  const expiring: ExpiringToken[] = [];
+  const expiringTokens: ExpiringToken[] = [];
   for (const { root, name, rule } of rbac.tokensWithExpiry) {
     if (!isDue(rule, now)) continue;
     const identity = root === ROOT ? `token:${name}` : `token:${toNamespaceName(root)}/${name}`;
     if (isShortLived(rule) && (rule.expiresAt <= now || !isInUse(identity))) continue;
-    expiring.push({ root, identity, expiresAt: rule.expiresAt });
+    expiringTokens.push({ root, identity, expiresAt: rule.expiresAt });
   }
-  return expiring.sort((a, b) => a.expiresAt - b.expiresAt);
+  return expiringTokens.sort((a, b) => a.expiresAt - b.expiresAt);
 }
 
 /**

@@ -171,16 +171,16 @@ export function wasValueStable(modifyTime: number, time: number): boolean {
  * Decodes a node's current or previous value from its row. For a previous value, `replacement`
  * describes the change that replaced it.
  */
-export function decodeNodeVersion(row: StoredRow, end?: Replacement): NodeVersion {
+export function decodeNodeVersion(row: StoredRow, replacement?: Replacement): NodeVersion {
   const { stat, author = NO_AUTHOR, acl } = readRowHeader(row);
   const { modifyRevision, modifyTime, version } = stat;
   const writeInfo = { revision: modifyRevision, time: modifyTime, version, ...author };
-  return { ...writeInfo, data: readRowData(row), acl, end };
+  return { ...writeInfo, data: readRowData(row), acl, end: replacement };
 }
 
-function toAuditEntry(replaced: readonly ValueHistoryRecord[]): DisplayedAuditEntry {
-  const { revision, time, isDeleted, by } = replaced[0]!;
-  const paths = replaced.map(({ path }) => path);
+function toAuditEntry(replacedRecords: readonly ValueHistoryRecord[]): DisplayedAuditEntry {
+  const { revision, time, isDeleted, by } = replacedRecords[0]!;
+  const paths = replacedRecords.map(({ path }) => path);
   const topmostPath = paths.reduce((a, b) =>
     (b.length - a.length || compareNames(b, a)) < 0 ? b : a,
   );
@@ -261,8 +261,10 @@ function computePathOverhead({ path }: PathHistory): number {
  * short-lived (quickly overwritten) values, in which case it is the oldest of those.
  */
 function pickRecordToEvict({ records }: PathHistory): ValueHistoryRecord {
-  const shortLived = records.filter((record) => record.isShortLived);
-  return shortLived.length > VALUE_HISTORY_SHORT_LIVED_MAX ? shortLived[0]! : records[0]!;
+  const shortLivedRecords = records.filter((record) => record.isShortLived);
+  return shortLivedRecords.length > VALUE_HISTORY_SHORT_LIVED_MAX
+    ? shortLivedRecords[0]!
+    : records[0]!;
 }
 
 function isRetained(record: ValueHistoryRecord | undefined): record is ValueHistoryRecord {
@@ -286,15 +288,18 @@ class HistoryPartition implements HeapItem {
  */
 function shouldEvictFirst(a: HistoryPartition, b: HistoryPartition): boolean {
   if (a.bytes !== b.bytes) return a.bytes > b.bytes;
-  const [x, y] = [a.queue.oldest, b.queue.oldest];
-  return x.revision < y.revision || (x.revision === y.revision && x.ordinal < y.ordinal);
+  const [oldestA, oldestB] = [a.queue.oldest, b.queue.oldest];
+  return (
+    oldestA.revision < oldestB.revision ||
+    (oldestA.revision === oldestB.revision && oldestA.ordinal < oldestB.ordinal)
+  );
 }
 
 function getPartitionName(path: string): string {
   const root = extractNamespaceRoot(path);
   if (root !== ROOT) return root;
-  const slash = path.indexOf('/', 1);
-  return slash < 0 ? path : path.slice(0, slash);
+  const slashIndex = path.indexOf('/', 1);
+  return slashIndex < 0 ? path : path.slice(0, slashIndex);
 }
 
 export class ValueHistory {
@@ -332,11 +337,11 @@ export class ValueHistory {
    */
   add(replacedValues: readonly ReplacedValue[], change: ReplacingChange): void {
     let remainingBytes = VALUE_HISTORY_CHANGE_BYTES_MAX;
-    for (const replaced of replacedValues) {
-      const size = computeValueSize(replaced.row);
+    for (const replacedValue of replacedValues) {
+      const size = computeValueSize(replacedValue.row);
       if (size > remainingBytes || size > VALUE_HISTORY_PATH_BYTES_MAX) continue;
       remainingBytes -= size;
-      this.#add(replaced, change);
+      this.#add(replacedValue, change);
     }
   }
 
@@ -374,18 +379,18 @@ export class ValueHistory {
    */
   changes({ before, limit, isVisible }: ChangesRequest): ChangesPage {
     const entries: DisplayedAuditEntry[] = [];
-    let replaced: ValueHistoryRecord[] = [];
+    let replacedRecords: ValueHistoryRecord[] = [];
     for (const record of this.#queue.latest(before)) {
       if (record.isShortLived || !isVisible(record.path)) continue;
-      if (replaced.length > 0 && replaced[0]!.revision !== record.revision) {
-        entries.push(toAuditEntry(replaced));
-        replaced = [];
+      if (replacedRecords.length > 0 && replacedRecords[0]!.revision !== record.revision) {
+        entries.push(toAuditEntry(replacedRecords));
+        replacedRecords = [];
       }
       if (entries.length >= limit) return { entries, more: true };
-      replaced.push(record);
+      replacedRecords.push(record);
     }
     return {
-      entries: replaced.length === 0 ? entries : [...entries, toAuditEntry(replaced)],
+      entries: replacedRecords.length === 0 ? entries : [...entries, toAuditEntry(replacedRecords)],
       more: false,
     };
   }
@@ -420,9 +425,12 @@ export class ValueHistory {
    * long-lived values and slow down every write.
    */
   #isRateLimited(path: string, time: number): boolean {
-    const shortLived = this.listForPath(path).filter((record) => record.isShortLived);
-    const last = shortLived.at(-VALUE_HISTORY_SHORT_LIVED_MAX);
-    return last !== undefined && time - last.time < VALUE_HISTORY_SHORT_LIVED_WINDOW_MS;
+    const shortLivedRecords = this.listForPath(path).filter((record) => record.isShortLived);
+    const oldestInWindow = shortLivedRecords.at(-VALUE_HISTORY_SHORT_LIVED_MAX);
+    return (
+      oldestInWindow !== undefined &&
+      time - oldestInWindow.time < VALUE_HISTORY_SHORT_LIVED_WINDOW_MS
+    );
   }
 
   #evictIfFull(pathHistory: PathHistory): void {
@@ -435,8 +443,8 @@ export class ValueHistory {
   }
 
   #getOrCreatePathHistory(path: string): PathHistory {
-    const existing = this.#byPath.get(path);
-    if (existing !== undefined) return existing;
+    const existingHistory = this.#byPath.get(path);
+    if (existingHistory !== undefined) return existingHistory;
     const pathHistory = {
       path,
       partition: this.#getOrCreatePartition(getPartitionName(path)),

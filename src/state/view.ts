@@ -364,15 +364,19 @@ export class TreeView {
    */
   ephemeralsPage(id: SessionId, { after, limit, isVisible }: PathsRequest) {
     let paths: string[] = [];
-    let last: string | undefined;
+    let lastCandidatePath: string | undefined;
     for (const { path } of this.state.sessions.get(id)?.ephemerals ?? []) {
       const isOnEarlierPage = after !== '' && comparePaths(path, after) <= 0;
-      if (isOnEarlierPage || (last !== undefined && comparePaths(path, last) > 0)) continue;
+      if (
+        isOnEarlierPage ||
+        (lastCandidatePath !== undefined && comparePaths(path, lastCandidatePath) > 0)
+      )
+        continue;
       if (isVisible?.(path) === false) continue;
       paths.push(path);
       if (paths.length < 2 * (limit + 1)) continue;
       paths = paths.sort(comparePaths).slice(0, limit + 1);
-      last = paths.at(-1);
+      lastCandidatePath = paths.at(-1);
     }
     paths.sort(comparePaths);
     return { paths: paths.slice(0, limit), more: paths.length > limit };
@@ -399,14 +403,15 @@ export class TreeView {
     const { nodes, rbac } = this.state;
     const isAdmin = rbac.isAdmin(identities, path);
     const node = nodes.get(path);
-    const all = [
+    const allValues = [
       ...(node === undefined ? [] : [decodeNodeVersion(node)]),
       ...this.listOldValues(path),
     ];
-    const firstHiddenIndex = all.findIndex(
+    const firstHiddenIndex = allValues.findIndex(
       ({ acl, end }) => end && !isAllowedByEntries(acl, READ, identities),
     );
-    const visibleValues = isAdmin || firstHiddenIndex < 0 ? all : all.slice(0, firstHiddenIndex);
+    const visibleValues =
+      isAdmin || firstHiddenIndex < 0 ? allValues : allValues.slice(0, firstHiddenIndex);
     return isAdmin
       ? visibleValues
       : visibleValues.map((value) => withVisibleAcl(value, identities));

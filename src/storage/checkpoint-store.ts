@@ -57,18 +57,18 @@ export async function openCheckpointStore(
 ): Promise<{ readonly store: CheckpointStore; readonly damage: string | undefined }> {
   const pointer = await readPointer(disk);
   const targetDirectory = pickNewerDirectory(pointer.directory, neededByLog);
-  const opened =
+  const openResult =
     targetDirectory === undefined ? undefined : await openExisting(databases, targetDirectory);
   if (pointer.damage !== undefined) await quarantineOthers(databases, targetDirectory);
   const directory =
-    opened?.database === undefined
+    openResult?.database === undefined
       ? await nextDirectoryName(databases, targetDirectory)
       : (targetDirectory as string);
-  const database = opened?.database ?? (await databases.open(directory, 'create'));
+  const database = openResult?.database ?? (await databases.open(directory, 'create'));
   if (directory !== pointer.directory) await writePointer(disk, directory);
   await removeOthers(databases, directory);
   const store = new CheckpointStore(disk, databases, { directory, database });
-  return { store, damage: opened?.damage ?? pointer.damage };
+  return { store, damage: openResult?.damage ?? pointer.damage };
 }
 
 async function openExisting(
@@ -88,9 +88,10 @@ async function openExisting(
 async function readPointer(
   disk: Disk,
 ): Promise<{ readonly directory: string | undefined; readonly damage: string | undefined }> {
-  const stored = await readStoredJson(disk, POINTER_FILE);
-  if (stored.type === 'missing') return { directory: undefined, damage: undefined };
-  const directory = stored.type === 'value' ? getStringField(stored.value, 'directory') : undefined;
+  const storedJson = await readStoredJson(disk, POINTER_FILE);
+  if (storedJson.type === 'missing') return { directory: undefined, damage: undefined };
+  const directory =
+    storedJson.type === 'value' ? getStringField(storedJson.value, 'directory') : undefined;
   if (directory !== undefined && STATE_DIR_PATTERN.test(directory))
     return { directory, damage: undefined };
   return { directory: undefined, damage: `${POINTER_FILE} is damaged` };
@@ -110,9 +111,9 @@ function pickNewerDirectory(a: string | undefined, b: string | undefined): strin
 
 async function nextDirectoryName(
   databases: StateDatabases,
-  after: string | undefined,
+  previousDirectory: string | undefined,
 ): Promise<string> {
-  const numbers = [...(await databases.list()), after].map(parseDirectoryNumber);
+  const numbers = [...(await databases.list()), previousDirectory].map(parseDirectoryNumber);
   return `state-${Math.max(...numbers) + 1}`;
 }
 
@@ -122,16 +123,16 @@ async function nextDirectoryName(
  */
 async function quarantineOthers(
   databases: StateDatabases,
-  keep: string | undefined,
+  directoryToKeep: string | undefined,
 ): Promise<void> {
-  const others = (await databases.list()).filter((name) => name !== keep);
-  if (others.length > 0) await databases.setAside(others);
+  const otherDirectories = (await databases.list()).filter((name) => name !== directoryToKeep);
+  if (otherDirectories.length > 0) await databases.setAside(otherDirectories);
 }
 
 /** Removes the state directories that a crash left behind during an install or a switch. */
-async function removeOthers(databases: StateDatabases, keep: string): Promise<void> {
+async function removeOthers(databases: StateDatabases, directoryToKeep: string): Promise<void> {
   for (const name of await databases.list()) {
-    if (name !== keep && STATE_DIR_PATTERN.test(name)) await databases.remove(name);
+    if (name !== directoryToKeep && STATE_DIR_PATTERN.test(name)) await databases.remove(name);
   }
 }
 
@@ -147,10 +148,10 @@ export class CheckpointStore {
   #current: StateDirectory;
   #install: CheckpointInstall | undefined;
 
-  constructor(disk: Disk, databases: StateDatabases, current: StateDirectory) {
+  constructor(disk: Disk, databases: StateDatabases, currentDirectory: StateDirectory) {
     this.#disk = disk;
     this.#databases = databases;
-    this.#current = current;
+    this.#current = currentDirectory;
   }
 
   /** The name of the current state directory. */
@@ -213,11 +214,11 @@ export class CheckpointStore {
    */
   async setAside(): Promise<void> {
     assert(this.#install === undefined, 'cannot quarantine the state during an install');
-    const old = this.#current;
+    const previousState = this.#current;
     if (await this.#isEmpty()) return;
-    const directory = await nextDirectoryName(this.#databases, old.directory);
-    await old.database.close();
-    await this.#databases.setAside([old.directory]);
+    const directory = await nextDirectoryName(this.#databases, previousState.directory);
+    await previousState.database.close();
+    await this.#databases.setAside([previousState.directory]);
     const database = await this.#databases.open(directory, 'create');
     await writePointer(this.#disk, directory);
     this.#current = { directory, database };
@@ -237,24 +238,24 @@ export class CheckpointStore {
     await this.#current.database.close();
   }
 
-  async #switchTo(next: StateDirectory): Promise<void> {
-    const old = this.#current;
-    await writePointer(this.#disk, next.directory);
-    this.#current = next;
+  async #switchTo(newState: StateDirectory): Promise<void> {
+    const previousState = this.#current;
+    await writePointer(this.#disk, newState.directory);
+    this.#current = newState;
     this.#install = undefined;
-    await old.database.close();
-    await this.#databases.remove(old.directory);
+    await previousState.database.close();
+    await this.#databases.remove(previousState.directory);
   }
 
   /**
    * Aborts a snapshot install. Its directory is kept if it was already verified, because the Raft
    * log may refer to it. The next startup then either switches to it or deletes it.
    */
-  async #abort(unfinished: StateDirectory, keep: boolean): Promise<void> {
+  async #abort(abortedInstall: StateDirectory, keepDirectory: boolean): Promise<void> {
     this.#install = undefined;
-    await unfinished.database.close();
-    if (keep) return;
-    await this.#databases.remove(unfinished.directory);
+    await abortedInstall.database.close();
+    if (keepDirectory) return;
+    await this.#databases.remove(abortedInstall.directory);
   }
 }
 

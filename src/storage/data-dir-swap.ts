@@ -113,10 +113,10 @@ function findInstallingDir(names: readonly string[]): string | undefined {
  * Moves the member's data files between two directories. Both directories are fsynced when the
  * promise resolves.
  */
-async function moveData(from: string, to: string): Promise<void> {
-  const names = (await readdir(from)).filter(isMemberDataFile);
-  if (names.length > 0) await mkdir(to, { recursive: true, mode: PRIVATE_DIR_MODE });
-  for (const name of names) await rename(join(from, name), join(to, name));
-  if (names.length > 0) await syncDirectory(to);
-  await syncDirectory(from);
+async function moveData(sourceDir: string, targetDir: string): Promise<void> {
+  const names = (await readdir(sourceDir)).filter(isMemberDataFile);
+  if (names.length > 0) await mkdir(targetDir, { recursive: true, mode: PRIVATE_DIR_MODE });
+  for (const name of names) await rename(join(sourceDir, name), join(targetDir, name));
+  if (names.length > 0) await syncDirectory(targetDir);
+  await syncDirectory(sourceDir);
 }

@@ -65,9 +65,9 @@ export function generateMemberId(random: Random): MemberId {
  * file has no version, which means that it predates the first release.
  */
 export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
-  const stored = await readStoredJson(disk, IDENTITY_FILE);
-  if (stored.type === 'missing') return undefined;
-  const value = stored.type === 'value' ? stored.value : undefined;
+  const storedJson = await readStoredJson(disk, IDENTITY_FILE);
+  if (storedJson.type === 'missing') return undefined;
+  const value = storedJson.type === 'value' ? storedJson.value : undefined;
   if (getCountField(value, 'boot') !== undefined && getField(value, 'version') === undefined)
     throw preReleaseFormatError('the data directory');
   const identity = parseIdentity(value);
@@ -115,9 +115,9 @@ export async function advanceBootNumber(
   nowMs = 0,
 ): Promise<Identity> {
   const clockBasedBoot = Math.floor((nowMs - BOOT_CLOCK_ORIGIN_MS) / 1000);
-  const next = { ...identity, boot: Math.max(identity.boot + 1, clockBasedBoot) };
-  await writeIdentity(disk, next);
-  return next;
+  const updatedIdentity = { ...identity, boot: Math.max(identity.boot + 1, clockBasedBoot) };
+  await writeIdentity(disk, updatedIdentity);
+  return updatedIdentity;
 }
 
 function parseIdentity(value: unknown): Identity | undefined {

@@ -99,11 +99,11 @@ export class MemoryDisk implements Disk {
   }
 
   syncDirectory(): Promise<void> {
-    const covered = [...this.#pendingDirectoryChanges];
+    const changesToSync = [...this.#pendingDirectoryChanges];
     return this.#run('syncDirectory', '', () => {
-      for (const change of covered) change(this.#durable);
+      for (const change of changesToSync) change(this.#durable);
       this.#pendingDirectoryChanges = this.#pendingDirectoryChanges.filter(
-        (change) => !covered.includes(change),
+        (change) => !changesToSync.includes(change),
       );
     });
   }
@@ -173,10 +173,10 @@ export class MemoryDisk implements Disk {
    * file object.
    */
   #create(name: string): MemoryFile {
-    const existing = this.#visible.get(name);
-    if (existing !== undefined) {
-      existing.change({ type: 'truncate', length: 0 });
-      return existing;
+    const existingFile = this.#visible.get(name);
+    if (existingFile !== undefined) {
+      existingFile.change({ type: 'truncate', length: 0 });
+      return existingFile;
     }
     const file = new MemoryFile();
     this.#changeDirectory((names) => names.set(name, file));
@@ -265,8 +265,8 @@ export class MemoryDisk implements Disk {
         if (error !== undefined) return reject(error);
         try {
           resolve(work.effect());
-        } catch (thrown) {
-          reject(thrown);
+        } catch (effectError) {
+          reject(effectError);
         }
       });
     });
@@ -332,16 +332,16 @@ class FileContent {
     return this.bytes.slice(start, Math.min(start + length, this.size));
   }
 
-  copyFrom(other: FileContent): void {
-    this.bytes = other.bytes.slice(0, other.size);
-    this.size = other.size;
+  copyFrom(source: FileContent): void {
+    this.bytes = source.bytes.slice(0, source.size);
+    this.size = source.size;
   }
 
   resize(size: number): void {
     if (size > this.bytes.length) {
-      const grown = new Uint8Array(Math.max(size, this.bytes.length * 2));
-      grown.set(this.bytes.subarray(0, this.size));
-      this.bytes = grown;
+      const largerBuffer = new Uint8Array(Math.max(size, this.bytes.length * 2));
+      largerBuffer.set(this.bytes.subarray(0, this.size));
+      this.bytes = largerBuffer;
     }
     if (size < this.size) this.bytes.fill(0, size, this.size);
     this.size = size;
@@ -402,17 +402,18 @@ class MemoryFile {
 
   /** Starts a sync that covers the changes pending at this moment. */
   beginSync(): FileSync {
-    const covered = new Set(this.#pending);
+    const changesToSync = new Set(this.#pending);
     return {
       succeed: () => {
-        for (const pending of covered) if (!pending.isLost) this.#makeDurable(pending);
+        for (const pendingChange of changesToSync)
+          if (!pendingChange.isLost) this.#makeDurable(pendingChange);
         // Remove all changes that this sync covered from the pending list. That includes writes
         // lost by an earlier failed sync, which could otherwise overwrite newer data in a simulated
         // power loss.
-        this.#pending = this.#pending.filter((entry) => !covered.has(entry));
+        this.#pending = this.#pending.filter((entry) => !changesToSync.has(entry));
       },
       fail: () => {
-        for (const pending of covered) pending.isLost = true;
+        for (const pendingChange of changesToSync) pendingChange.isLost = true;
       },
     };
   }
@@ -440,11 +441,11 @@ class MemoryFile {
     this.#visible.copyFrom(this.#durable);
   }
 
-  #makeDurable(pending: PendingChange): void {
+  #makeDurable(pendingChange: PendingChange): void {
     this.#commitMisdirectedWrite();
-    this.#supersedeLostWrites(pending);
-    if (pending.misdirectedTo === undefined) this.#durable.apply(pending.change);
-    else this.#misdirectedWrite = pending;
+    this.#supersedeLostWrites(pendingChange);
+    if (pendingChange.misdirectedTo === undefined) this.#durable.apply(pendingChange.change);
+    else this.#misdirectedWrite = pendingChange;
   }
 
   /**
@@ -452,12 +453,12 @@ class MemoryFile {
    * durable. If a simulated power loss later applies such a write, it then cannot overwrite the
    * newer data.
    */
-  #supersedeLostWrites(newer: PendingChange): void {
-    const newerIndex = this.#pending.indexOf(newer);
+  #supersedeLostWrites(newerChange: PendingChange): void {
+    const newerIndex = this.#pending.indexOf(newerChange);
     this.#pending = this.#pending.filter((entry, i) => {
       if (i >= newerIndex || !entry.isLost) return true;
       if (entry.change.type === 'truncate') return false;
-      entry.change = overlayNewerChange(entry.change, newer.change);
+      entry.change = overlayNewerChange(entry.change, newerChange.change);
       return true;
     });
   }
@@ -466,11 +467,11 @@ class MemoryFile {
    * Makes the pending misdirected write take effect, now that a later change has become durable.
    */
   #commitMisdirectedWrite(): void {
-    const misdirected = this.#misdirectedWrite;
+    const misdirectedWrite = this.#misdirectedWrite;
     this.#misdirectedWrite = undefined;
-    if (misdirected === undefined || misdirected.change.type !== 'write') return;
+    if (misdirectedWrite === undefined || misdirectedWrite.change.type !== 'write') return;
     this.#hasMisdirectedData = true;
-    const { misdirectedTo, change } = misdirected;
+    const { misdirectedTo, change } = misdirectedWrite;
     if (typeof misdirectedTo === 'number')
       this.#durable.apply({ ...change, offset: misdirectedTo });
   }
@@ -488,15 +489,25 @@ interface FileSync {
 
 type Write = Extract<Change, { readonly type: 'write' }>;
 
-function overlayNewerChange({ offset, bytes }: Write, newer: Change): Write {
-  if (newer.type === 'truncate')
-    return { type: 'write', offset, bytes: bytes.slice(0, Math.max(0, newer.length - offset)) };
-  const from = Math.max(offset, newer.offset);
-  const to = Math.min(offset + bytes.length, newer.offset + newer.bytes.length);
-  const merged = bytes.slice();
-  if (from < to)
-    merged.set(newer.bytes.subarray(from - newer.offset, to - newer.offset), from - offset);
-  return { type: 'write', offset, bytes: merged };
+function overlayNewerChange({ offset, bytes }: Write, newerChange: Change): Write {
+  if (newerChange.type === 'truncate')
+    return {
+      type: 'write',
+      offset,
+      bytes: bytes.slice(0, Math.max(0, newerChange.length - offset)),
+    };
+  const overlapStart = Math.max(offset, newerChange.offset);
+  const overlapEnd = Math.min(offset + bytes.length, newerChange.offset + newerChange.bytes.length);
+  const mergedBytes = bytes.slice();
+  if (overlapStart < overlapEnd)
+    mergedBytes.set(
+      newerChange.bytes.subarray(
+        overlapStart - newerChange.offset,
+        overlapEnd - newerChange.offset,
+      ),
+      overlapStart - offset,
+    );
+  return { type: 'write', offset, bytes: mergedBytes };
 }
 
 /**

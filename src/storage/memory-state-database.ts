@@ -223,18 +223,18 @@ class MemoryStateDatabase implements StateDatabase {
 
   async *rows(): AsyncIterable<readonly Row[]> {
     const { perform, misread } = this.#deps;
-    const sorted = await perform('rows', () => this.#directory.visible.dataRows());
-    for (let i = 0; i < sorted.length; i += SLICE_ROWS) {
-      yield await perform('rows', () => misread(sorted.slice(i, i + SLICE_ROWS)));
+    const sortedRows = await perform('rows', () => this.#directory.visible.dataRows());
+    for (let i = 0; i < sortedRows.length; i += SLICE_ROWS) {
+      yield await perform('rows', () => misread(sortedRows.slice(i, i + SLICE_ROWS)));
     }
   }
 
   async write(slices: RowSlices, options: WriteOptions): Promise<void> {
-    const pending = { batch: await collectBatch(slices, options.meta), isVisible: false };
-    this.#directory.pending.push(pending);
+    const pendingBatch = { batch: await collectBatch(slices, options.meta), isVisible: false };
+    this.#directory.pending.push(pendingBatch);
     return this.#deps.perform('write', () => {
-      this.#directory.visible.apply(pending.batch);
-      pending.isVisible = true;
+      this.#directory.visible.apply(pendingBatch.batch);
+      pendingBatch.isVisible = true;
       if (options.durable) flush(this.#directory);
     });
   }
@@ -263,8 +263,8 @@ function createView(table: RowTable, { perform, misread }: DatabaseDeps): StateV
     read: (after, bytesMax) =>
       perform('view', () => {
         assert(!isClosed, 'cannot read from a closed view');
-        const from = after === undefined ? '' : keyToString(after);
-        const start = rows.findIndex(([key]) => keyToString(key) > from);
+        const afterKey = after === undefined ? '' : keyToString(after);
+        const start = rows.findIndex(([key]) => keyToString(key) > afterKey);
         if (start < 0) return { rows: [], done: true };
         const count = countRowsWithinBytes(rows, start, bytesMax);
         const page = misread(rows.slice(start, start + count));

@@ -168,18 +168,21 @@ export class MemberStorage {
       clusterId: clusterEpoch.clusterId,
       initialConfiguration: initialConfiguration!,
     };
-    const opened = await openWal(disk, { ...this.#options, ...identity });
+    const openedWal = await openWal(disk, { ...this.#options, ...identity });
     try {
-      const { checkpoint, startsOver } = opened.recovered;
-      const state = await openCheckpointStore(disk, databases, checkpoint);
+      const { checkpoint, startsOver } = openedWal.recovered;
+      const checkpointResult = await openCheckpointStore(disk, databases, checkpoint);
       if (startsOver) {
-        await state.store.setAside();
-        await opened.log.finishStartOver();
+        await checkpointResult.store.setAside();
+        await openedWal.log.finishStartOver();
       }
-      this.#opened = { ...(await reconcileLogAndCheckpoint(opened, state)), firstVersion: version };
+      this.#opened = {
+        ...(await reconcileLogAndCheckpoint(openedWal, checkpointResult)),
+        firstVersion: version,
+      };
       return this.#opened;
     } catch (error) {
-      await opened.log.close();
+      await openedWal.log.close();
       throw error;
     }
   }
@@ -190,11 +193,11 @@ export class MemberStorage {
    * completed even after a crash.
    */
   async startOver(reason: string): Promise<OpenedLog> {
-    const opened = this.#opened;
-    assert(opened !== undefined, 'the log must be open before starting over');
-    const { log, recovered, checkpoints } = opened;
-    const { hardStateIntact } = recovered;
-    await log.quarantine(recovered.damage ?? reason, { hardStateIntact, startsOver: true });
+    const openedLog = this.#opened;
+    assert(openedLog !== undefined, 'the log must be open before starting over');
+    const { log, recovered: recoveredLog, checkpoints } = openedLog;
+    const { hardStateIntact } = recoveredLog;
+    await log.quarantine(recoveredLog.damage ?? reason, { hardStateIntact, startsOver: true });
     await log.close();
     await checkpoints.close();
     this.#opened = undefined;
@@ -209,19 +212,29 @@ export class MemberStorage {
 }
 
 async function reconcileLogAndCheckpoint(
-  opened: { readonly log: LogStore; readonly recovered: RecoveredLog },
-  state: { readonly store: CheckpointStore; readonly damage: string | undefined },
+  openedWal: { readonly log: LogStore; readonly recovered: RecoveredLog },
+  checkpointResult: { readonly store: CheckpointStore; readonly damage: string | undefined },
 ): Promise<Omit<OpenedLog, 'firstVersion'>> {
-  const { log, recovered } = opened;
-  const checkpoints = state.store;
+  const { log, recovered: recoveredLog } = openedWal;
+  const checkpoints = checkpointResult.store;
   const { meta: checkpoint, damage } = await readMeta(checkpoints);
   const index = checkpoint?.snapshot.index ?? 0;
-  const stateDamage = state.damage ?? damage;
-  if (checkpoint === undefined || index <= getLastIndex(recovered)) {
-    const gap = index < recovered.base.index ? describeGap(index, recovered.base) : undefined;
-    return { log, recovered, checkpoints, checkpoint, stateDamage: stateDamage ?? gap };
+  const stateDamage = checkpointResult.damage ?? damage;
+  if (checkpoint === undefined || index <= getLastIndex(recoveredLog)) {
+    const gap = index < recoveredLog.base.index ? describeGap(index, recoveredLog.base) : undefined;
+    return {
+      log,
+      recovered: recoveredLog,
+      checkpoints,
+      checkpoint,
+      stateDamage: stateDamage ?? gap,
+    };
   }
-  const rebasedLog = await resetLogToCheckpoint(opened, checkpoint.snapshot, checkpoints.directory);
+  const rebasedLog = await resetLogToCheckpoint(
+    openedWal,
+    checkpoint.snapshot,
+    checkpoints.directory,
+  );
   return { log, recovered: rebasedLog, checkpoints, checkpoint, stateDamage };
 }
 
@@ -231,17 +244,24 @@ async function reconcileLogAndCheckpoint(
  * it may also have lost a vote, so the member is quarantined (barred from voting).
  */
 async function resetLogToCheckpoint(
-  opened: { readonly log: LogStore; readonly recovered: RecoveredLog },
-  base: SnapshotMeta,
+  openedWal: { readonly log: LogStore; readonly recovered: RecoveredLog },
+  snapshotMeta: SnapshotMeta,
   checkpoint: string,
 ): Promise<RecoveredLog> {
-  const { log, recovered } = opened;
-  const isIntact = recovered.hardState.term >= base.term && recovered.hardStateIntact;
-  const lostTermReason = `the log has no record of term ${base.term}, which the checkpoint has`;
-  const damage = recovered.damage ?? (isIntact ? undefined : lostTermReason);
+  const { log, recovered: recoveredLog } = openedWal;
+  const isIntact = recoveredLog.hardState.term >= snapshotMeta.term && recoveredLog.hardStateIntact;
+  const lostTermReason = `the log has no record of term ${snapshotMeta.term}, which the checkpoint has`;
+  const damage = recoveredLog.damage ?? (isIntact ? undefined : lostTermReason);
   if (damage !== undefined) await log.quarantine(damage, { hardStateIntact: isIntact });
-  await log.reset(base, checkpoint);
-  return { ...recovered, base, checkpoint, runs: [], damage, hardStateIntact: isIntact };
+  await log.reset(snapshotMeta, checkpoint);
+  return {
+    ...recoveredLog,
+    base: snapshotMeta,
+    checkpoint,
+    runs: [],
+    damage,
+    hardStateIntact: isIntact,
+  };
 }
 
 async function readMeta(
@@ -255,11 +275,11 @@ async function readMeta(
   }
 }
 
-function getLastIndex(recovered: RecoveredLog): number {
-  const run = recovered.runs.at(-1);
-  return run === undefined ? recovered.base.index : run.first + run.count - 1;
+function getLastIndex(recoveredLog: RecoveredLog): number {
+  const lastBatch = recoveredLog.runs.at(-1);
+  return lastBatch === undefined ? recoveredLog.base.index : lastBatch.first + lastBatch.count - 1;
 }
 
-function describeGap(index: number, base: SnapshotMeta): string {
-  return `the checkpoint ends at index ${index}, but the log starts after index ${base.index}`;
+function describeGap(index: number, logStart: SnapshotMeta): string {
+  return `the checkpoint ends at index ${index}, but the log starts after index ${logStart.index}`;
 }

@@ -97,24 +97,25 @@ const META_HEADER_BYTES = 5;
  */
 export function encodeStoredMeta(meta: CheckpointMeta): Uint8Array {
   const encodedMeta = encodeCheckpointMeta(meta);
-  const stored = new Uint8Array(META_HEADER_BYTES + encodedMeta.length);
-  stored[0] = META_FORMAT_VERSION;
-  new DataView(stored.buffer).setUint32(1, crc32(encodedMeta), true);
-  stored.set(encodedMeta, META_HEADER_BYTES);
-  return stored;
+  const storedBytes = new Uint8Array(META_HEADER_BYTES + encodedMeta.length);
+  storedBytes[0] = META_FORMAT_VERSION;
+  new DataView(storedBytes.buffer).setUint32(1, crc32(encodedMeta), true);
+  storedBytes.set(encodedMeta, META_HEADER_BYTES);
+  return storedBytes;
 }
 
 /** Decodes the checkpoint metadata row. Throws `StateDamage` if it is corrupt. */
-export function decodeStoredMeta(stored: Uint8Array): CheckpointMeta {
-  const encodedMeta = verifyMetaChecksum(stored);
+export function decodeStoredMeta(storedBytes: Uint8Array): CheckpointMeta {
+  const encodedMeta = verifyMetaChecksum(storedBytes);
   const meta = encodedMeta && decodeCheckpointMeta(encodedMeta);
   if (meta === undefined) throw new StateDamage('the checkpoint metadata is corrupt');
   return meta;
 }
 
-function verifyMetaChecksum(stored: Uint8Array): Uint8Array | undefined {
-  if (stored.length < META_HEADER_BYTES || stored[0] !== META_FORMAT_VERSION) return undefined;
-  const encodedMeta = stored.subarray(META_HEADER_BYTES);
-  const checksum = new DataView(stored.buffer, stored.byteOffset).getUint32(1, true);
+function verifyMetaChecksum(storedBytes: Uint8Array): Uint8Array | undefined {
+  if (storedBytes.length < META_HEADER_BYTES || storedBytes[0] !== META_FORMAT_VERSION)
+    return undefined;
+  const encodedMeta = storedBytes.subarray(META_HEADER_BYTES);
+  const checksum = new DataView(storedBytes.buffer, storedBytes.byteOffset).getUint32(1, true);
   return crc32(encodedMeta) === checksum ? encodedMeta : undefined;
 }

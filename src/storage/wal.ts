@@ -115,7 +115,7 @@ export async function openWal(
   const log = new Wal(disk, options, recovery);
   await log.initialize();
   const { base, checkpoint } = recovery.extent.position;
-  const recovered = {
+  const recoveredLog = {
     hardState: recovery.hardState,
     base,
     checkpoint,
@@ -125,7 +125,7 @@ export async function openWal(
     startsOver: recovery.quarantine?.startsOver ?? false,
     cutBytes: recovery.cutBytes,
   };
-  return { log, recovered };
+  return { log, recovered: recoveredLog };
 }
 
 class Wal {
@@ -191,7 +191,7 @@ class Wal {
     if (write.truncateFrom !== undefined) {
       operations.push({ type: 'truncate', from: write.truncateFrom });
     }
-    for (const run of write.runs) operations.push({ type: 'run', run });
+    for (const logBatch of write.runs) operations.push({ type: 'run', run: logBatch });
     return this.#enqueue(operations, write.hardState);
   }
 
@@ -206,8 +206,8 @@ class Wal {
    * its later entries if it contains the snapshot's last entry.
    */
   async reset(base: SnapshotMeta, checkpoint: string): Promise<void> {
-    const keep = this.#extent.containsEntry(base);
-    await this.#enqueue([{ type: 'reset', base, checkpoint, keep }]);
+    const keepsLaterEntries = this.#extent.containsEntry(base);
+    await this.#enqueue([{ type: 'reset', base, checkpoint, keep: keepsLaterEntries }]);
     await this.#dropSegments(base.index);
   }
 
@@ -273,8 +273,8 @@ class Wal {
   }
 
   #openBatch(): Batch {
-    const last = this.#pendingBatches.at(-1);
-    if (last !== undefined && !last.isFull) return last;
+    const lastBatch = this.#pendingBatches.at(-1);
+    if (lastBatch !== undefined && !lastBatch.isFull) return lastBatch;
     const batch = new Batch(this.#writers.acquire(), this.#extent.position, this.#hardState);
     this.#pendingBatches.push(batch);
     return batch;
@@ -338,7 +338,7 @@ class Wal {
       hardState,
     };
     const allocateBytes = this.#options.allocateBytes ?? ALLOCATE_BYTES_MAX;
-    const next = await createSegment(this.#disk, segmentHeader, allocateBytes);
+    const newSegment = await createSegment(this.#disk, segmentHeader, allocateBytes);
     await previousSegment.seal(hardState);
     await previousSegment.close();
     this.#closedSegments.push({
@@ -346,7 +346,7 @@ class Wal {
       bytes: previousSegment.end,
       lastIndex: position.lastIndex,
     });
-    this.#current = next;
+    this.#current = newSegment;
   }
 
   /**
@@ -360,10 +360,10 @@ class Wal {
       this.#closedSegments[count]!.lastIndex <= baseIndex
     )
       count++;
-    const dropped = this.#closedSegments.splice(0, count);
-    if (dropped.length === 0) return;
+    const obsoleteSegments = this.#closedSegments.splice(0, count);
+    if (obsoleteSegments.length === 0) return;
     try {
-      for (const { number } of dropped) await this.#disk.remove(segmentName(number));
+      for (const { number } of obsoleteSegments) await this.#disk.remove(segmentName(number));
       await this.#disk.syncDirectory();
     } catch (error) {
       this.#fail(error as Error);

@@ -231,23 +231,23 @@ class MemoryCluster implements TestCluster {
   }
 
   partition(groupA: readonly string[], groupB: readonly string[]): void {
-    const left = groupA.map((name) => this.#find(name));
-    const right = groupB.map((name) => this.#find(name));
-    const overlap = left.find((member) => right.includes(member));
-    if (overlap !== undefined)
-      throw invalid(`${overlap.name} cannot be on both sides of a partition`);
-    for (const member of left) {
-      for (const other of right) {
-        this.#network.cut(member.id, other.id);
-        this.#network.cut(other.id, member.id);
+    const membersA = groupA.map((name) => this.#find(name));
+    const membersB = groupB.map((name) => this.#find(name));
+    const overlappingMember = membersA.find((member) => membersB.includes(member));
+    if (overlappingMember !== undefined)
+      throw invalid(`${overlappingMember.name} cannot be on both sides of a partition`);
+    for (const member of membersA) {
+      for (const otherMember of membersB) {
+        this.#network.cut(member.id, otherMember.id);
+        this.#network.cut(otherMember.id, member.id);
       }
     }
   }
 
   isolate(name: string): void {
     const names = this.#members.map((member) => member.name);
-    const others = names.filter((other) => other !== name);
-    this.partition([name], others);
+    const otherNames = names.filter((otherName) => otherName !== name);
+    this.partition([name], otherNames);
   }
 
   heal(): void {
@@ -266,8 +266,8 @@ class MemoryCluster implements TestCluster {
 
   #healAll(): void {
     for (const member of this.#members) {
-      for (const other of this.#members)
-        if (other !== member) this.#network.heal(member.id, other.id);
+      for (const otherMember of this.#members)
+        if (otherMember !== member) this.#network.heal(member.id, otherMember.id);
     }
   }
 
@@ -276,9 +276,9 @@ class MemoryCluster implements TestCluster {
     await Promise.all([...this.#clients].map((client) => client.close()));
     await Promise.all(this.#members.map((member) => member.close()));
     this.#networkScheduler.kill();
-    const failed = this.#members.find(({ failure }) => failure !== undefined);
-    if (failed === undefined) return;
-    const { name, failure } = failed;
+    const failedMember = this.#members.find(({ failure }) => failure !== undefined);
+    if (failedMember === undefined) return;
+    const { name, failure } = failedMember;
     throw new RollcallError('INTERNAL', `${name} crashed unexpectedly`, { cause: failure });
   }
 
@@ -288,12 +288,12 @@ class MemoryCluster implements TestCluster {
    */
   async #restoreQuorum(): Promise<void> {
     this.#healAll();
-    const failed = this.#members.some(({ failure }) => failure !== undefined);
-    if (this.#clients.size === 0 || failed) return;
+    const hasFailedMember = this.#members.some(({ failure }) => failure !== undefined);
+    if (this.#clients.size === 0 || hasFailedMember) return;
     for (const member of this.#members) member.resume();
-    const killed = this.#members.filter(({ member }) => member === undefined);
-    if (killed.length * 2 < this.#members.length) return;
-    await Promise.all(killed.map((member) => member.start()));
+    const killedMembers = this.#members.filter(({ member }) => member === undefined);
+    if (killedMembers.length * 2 < this.#members.length) return;
+    await Promise.all(killedMembers.map((member) => member.start()));
   }
 
   /** Returns the leader that a reachable majority of running members follows, if any. */
@@ -331,8 +331,8 @@ class MemoryCluster implements TestCluster {
 
   #find(name: string): MemoryMember {
     this.#checkOpen();
-    const found = this.#members.find((member) => member.name === name);
-    if (found !== undefined) return found;
+    const matchingMember = this.#members.find((member) => member.name === name);
+    if (matchingMember !== undefined) return matchingMember;
     const names = this.#members.map((member) => member.name).join(', ');
     const verb = names.includes(',') ? 'the members are' : 'the only member is';
     throw invalid(`unknown member "${name}": ${verb} ${names}`);

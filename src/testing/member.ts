@@ -80,22 +80,22 @@ export class MemoryMember {
   failure: Error | undefined;
 
   static async create(self: ConfiguredMember, plan: ClusterPlan): Promise<MemoryMember> {
-    const proxied = plan.protocols.map(async (name) => {
+    const proxiedProtocols = plan.protocols.map(async (name) => {
       return { name, proxy: await TcpProxy.open(), open: await PROTOCOL_LOADERS[name]() };
     });
-    return new MemoryMember(self, plan, await Promise.all(proxied));
+    return new MemoryMember(self, plan, await Promise.all(proxiedProtocols));
   }
 
   private constructor(
     self: ConfiguredMember,
     plan: ClusterPlan,
-    proxied: readonly ProxiedProtocol[],
+    proxiedProtocols: readonly ProxiedProtocol[],
   ) {
     this.id = self.id;
     this.name = self.name;
     this.#peerAddress = self.peerAddress;
     this.#plan = plan;
-    this.#proxied = proxied;
+    this.#proxied = proxiedProtocols;
     const schedule = (_: unknown, complete: () => void): void =>
       realTimers.queueMicrotask(() => this.#process.run(complete));
     this.#disk = new MemoryDisk({ schedule });
@@ -135,9 +135,9 @@ export class MemoryMember {
    * Serializes starts and kills, because a kill during startup would leak half-started resources.
    */
   #enqueue(operation: () => Promise<void>): Promise<void> {
-    const done = this.#lifecycleQueue.then(operation);
-    this.#lifecycleQueue = done.catch(() => {});
-    return done;
+    const operationPromise = this.#lifecycleQueue.then(operation);
+    this.#lifecycleQueue = operationPromise.catch(() => {});
+    return operationPromise;
   }
 
   async #start(): Promise<void> {
@@ -255,7 +255,7 @@ export class MemoryMember {
  * is paused.
  */
 function pausableTransport(transport: Transport, process: FakeProcess): Transport {
-  const inbound = (handler: TransportHandler): TransportHandler => ({
+  const wrapInboundHandler = (handler: TransportHandler): TransportHandler => ({
     receive: (from, messages) => process.runUnlessFull(() => handler.receive(from, messages)),
     connected: (peer) => process.run(() => handler.connected(peer)),
     peerDown: (peer) => process.run(() => handler.peerDown(peer)),
@@ -270,7 +270,7 @@ function pausableTransport(transport: Transport, process: FakeProcess): Transpor
   });
   return {
     address: transport.address,
-    start: (handler) => transport.start(inbound(handler)),
+    start: (handler) => transport.start(wrapInboundHandler(handler)),
     setPeers: (peers) => transport.setPeers(peers),
     disconnectMember: (member) => transport.disconnectMember(member),
     send: (to, messages) => transport.send(to, messages),
@@ -411,10 +411,10 @@ class TcpProxy {
    * unless it closed with an error. The pair is tracked until both are closed, because the other
    * side may never close by itself.
    */
-  #onSocketClosed(pair: SocketPair, other: Socket): void {
-    if (other.closed) this.#pairs.delete(pair);
-    if (this.#isPaused) this.#deferredCloses.push(other);
-    else if (!other.writableEnded) other.destroy();
+  #onSocketClosed(pair: SocketPair, otherSocket: Socket): void {
+    if (otherSocket.closed) this.#pairs.delete(pair);
+    if (this.#isPaused) this.#deferredCloses.push(otherSocket);
+    else if (!otherSocket.writableEnded) otherSocket.destroy();
   }
 }
 

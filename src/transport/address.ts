@@ -12,8 +12,8 @@ import { NAME_ADDRESSES_MAX } from './limits.js';
  * does not resolve.
  */
 export async function resolveHostPort(text: string): Promise<HostPort> {
-  const [first] = await resolveAllHostPorts(text);
-  return first!;
+  const [firstAddress] = await resolveAllHostPorts(text);
+  return firstAddress!;
 }
 
 /**
@@ -21,11 +21,11 @@ export async function resolveHostPort(text: string): Promise<HostPort> {
  * DNS name. Throws RollcallError UNAVAILABLE if the name does not resolve.
  */
 export async function resolveAllHostPorts(text: string): Promise<readonly HostPort[]> {
-  const parsed = parseHostPort(text);
-  if (parsed === undefined)
+  const hostPort = parseHostPort(text);
+  if (hostPort === undefined)
     throw new RollcallError('INVALID_ARGUMENT', `invalid address ${text}: expected HOST:PORT`);
-  const { host: name, port } = parsed;
-  if (isIP(name) !== 0) return [parsed];
+  const { host: name, port } = hostPort;
+  if (isIP(name) !== 0) return [hostPort];
   if (name === 'localhost') return [{ host: '127.0.0.1', port }];
   const addresses = await resolveHostName(name).catch((cause) => {
     throw new RollcallError('UNAVAILABLE', `cannot resolve ${name}`, { cause });
@@ -82,7 +82,9 @@ export async function resolveHostName(
   });
   return Promise.race([
     systemResult,
-    retryDnsQuery(name, resolvers, () => isSettled).then((retried) => retried ?? systemResult),
+    retryDnsQuery(name, resolvers, () => isSettled).then(
+      (retriedAddresses) => retriedAddresses ?? systemResult,
+    ),
   ]);
 }
 

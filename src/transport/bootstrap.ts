@@ -162,10 +162,10 @@ export class ClusterBootstrap {
    * that have are polled again only if the list changes.
    */
   async #queryInitialMembers(): Promise<void> {
-    const pending = this.#otherInitialMembers().filter(
+    const unconfirmedMembers = this.#otherInitialMembers().filter(
       ({ name }) => !this.#agreedMembers.has(name),
     );
-    await Promise.all(pending.map((member) => this.#queryInitialMember(member)));
+    await Promise.all(unconfirmedMembers.map((member) => this.#queryInitialMember(member)));
   }
 
   /**
@@ -176,8 +176,10 @@ export class ClusterBootstrap {
   async #probeJoinAddresses(): Promise<boolean> {
     const { joinVia = [], initialMembers } = this.#options;
     const initialAddresses = new Set(initialMembers.map(({ peerAddress }) => peerAddress));
-    const others = joinVia.filter((address) => !initialAddresses.has(address));
-    const results = await Promise.all(others.map((address) => this.#probeJoinAddress(address)));
+    const otherAddresses = joinVia.filter((address) => !initialAddresses.has(address));
+    const results = await Promise.all(
+      otherAddresses.map((address) => this.#probeJoinAddress(address)),
+    );
     return results.every((isUnclustered) => isUnclustered);
   }
 
@@ -259,14 +261,17 @@ export class ClusterBootstrap {
     if (difference !== undefined) {
       throw invalid(`the initial members differ from those of ${peerLabel}: ${difference}`);
     }
-    const reported = { id: asMemberId(response.memberId), maxSupportedVersion: response.version };
-    const previous = this.#discovered.get(member.name);
+    const reportedMember = {
+      id: asMemberId(response.memberId),
+      maxSupportedVersion: response.version,
+    };
+    const previousMember = this.#discovered.get(member.name);
     if (
-      previous?.id !== reported.id ||
-      previous.maxSupportedVersion !== reported.maxSupportedVersion
+      previousMember?.id !== reportedMember.id ||
+      previousMember.maxSupportedVersion !== reportedMember.maxSupportedVersion
     )
       this.#agreedMembers.clear();
-    this.#discovered.set(member.name, reported);
+    this.#discovered.set(member.name, reportedMember);
     if (hasSameMemberView(response, this.#discovered)) this.#agreedMembers.add(member.name);
     else this.#agreedMembers.delete(member.name);
   }
@@ -295,13 +300,13 @@ export class ClusterBootstrap {
       ({ name, id }) => name === self.name && id === self.id,
     );
     if (!isInitialMember && joinVia === undefined) {
-      const others = this.#otherInitialMembers()
+      const otherAddresses = this.#otherInitialMembers()
         .map(({ peerAddress }) => peerAddress)
         .join(',');
       throw new RollcallError(
         'WRONG_CLUSTER',
         `the data directory is empty but the cluster already exists (${peerLabel} belongs to it); ` +
-          `add --join ${others} to rejoin as a new member`,
+          `add --join ${otherAddresses} to rejoin as a new member`,
       );
     }
     this.#clusters.record(clusterInfo, peerLabel);
@@ -337,8 +342,8 @@ export class ClusterBootstrap {
         'members of several clusters responded: this member will join when only one cluster remains, ' +
           'or when --join and --initial-members name only one',
       );
-    const missing = Object.fromEntries(this.#errorsByMember);
-    logger.info({ missing }, 'waiting for other members');
+    const errorsByMember = Object.fromEntries(this.#errorsByMember);
+    logger.info({ missing: errorsByMember }, 'waiting for other members');
   }
 
   async #waitForNextRound(): Promise<void> {
@@ -473,10 +478,10 @@ function toInitialMembers(message: BootstrapMessage): ConfiguredMember[] {
  */
 function toInitialMemberMessages(
   members: readonly InitialMember[],
-  discovered: ReadonlyMap<string, DiscoveredMember>,
+  discoveredMembers: ReadonlyMap<string, DiscoveredMember>,
 ): InitialMemberMessage[] {
   return members.map(({ name, peerAddress }) => {
-    const { id = '', maxSupportedVersion = 0 } = discovered.get(name) ?? {};
+    const { id = '', maxSupportedVersion = 0 } = discoveredMembers.get(name) ?? {};
     return { name, peerAddress, id, maxSupportedVersion };
   });
 }
@@ -487,14 +492,16 @@ function toInitialMemberMessages(
  */
 function hasSameMemberView(
   { initialMembers }: BootstrapMessage,
-  discovered: ReadonlyMap<string, DiscoveredMember>,
+  discoveredMembers: ReadonlyMap<string, DiscoveredMember>,
 ): boolean {
   return (
-    initialMembers.length === discovered.size &&
+    initialMembers.length === discoveredMembers.size &&
     initialMembers.every(({ name, id, maxSupportedVersion }) => {
-      const local = discovered.get(name);
+      const localMember = discoveredMembers.get(name);
       return (
-        local !== undefined && local.id === id && local.maxSupportedVersion === maxSupportedVersion
+        localMember !== undefined &&
+        localMember.id === id &&
+        localMember.maxSupportedVersion === maxSupportedVersion
       );
     })
   );
@@ -524,16 +531,16 @@ class DiscoveredClusters {
    * cluster. Undefined if they reported none or several.
    */
   get singleCluster(): ClusterInfo | undefined {
-    const [first, ...others] = this.#currentClusters;
-    return others.length === 0 ? first?.clusterInfo : undefined;
+    const [firstCluster, ...otherClusters] = this.#currentClusters;
+    return otherClusters.length === 0 ? firstCluster?.clusterInfo : undefined;
   }
 
   /** The members of each cluster if more than one cluster was discovered, otherwise undefined. */
   get conflictingClusters(): Readonly<Record<string, readonly string[]>> | undefined {
-    const current = this.#currentClusters;
-    if (current.length < 2) return undefined;
+    const currentClusters = this.#currentClusters;
+    if (currentClusters.length < 2) return undefined;
     return Object.fromEntries(
-      current.map(({ clusterInfo, reporters }) => [
+      currentClusters.map(({ clusterInfo, reporters }) => [
         formatEpochToken(clusterInfo.clusterEpoch),
         [...reporters].sort(),
       ]),
@@ -542,9 +549,9 @@ class DiscoveredClusters {
 
   /** The discovered clusters, excluding those superseded by a later epoch of the same cluster. */
   get #currentClusters() {
-    const all = [...this.#clustersByEpoch.values()];
-    return all.filter(({ clusterInfo: { clusterEpoch } }) =>
-      all.every(({ clusterInfo }) => !isLaterEpoch(clusterInfo.clusterEpoch, clusterEpoch)),
+    const allClusters = [...this.#clustersByEpoch.values()];
+    return allClusters.filter(({ clusterInfo: { clusterEpoch } }) =>
+      allClusters.every(({ clusterInfo }) => !isLaterEpoch(clusterInfo.clusterEpoch, clusterEpoch)),
     );
   }
 }

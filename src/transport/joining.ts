@@ -119,8 +119,8 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
 async function tryNextMember(attempt: number, options: JoinOptions): Promise<JoinAttemptResult> {
   const { via, self } = options;
   const addresses = await Promise.all([self.peerAddress, ...via].map(resolveAddresses));
-  const [ownAddresses, others] = [new Set(addresses[0]), addresses.slice(1).flat()];
-  const members = others.filter((address) => !ownAddresses.has(address));
+  const [ownAddresses, joinAddresses] = [new Set(addresses[0]), addresses.slice(1).flat()];
+  const members = joinAddresses.filter((address) => !ownAddresses.has(address));
   if (members.length > 0) return sendJoinRequest(members[attempt % members.length]!, options);
   const text = `no other member found at ${via.join(', ')}`;
   return { code: 'UNAVAILABLE', text, settled: false };
@@ -196,14 +196,14 @@ export function handleJoinRequest(
     });
   const member = { id: asMemberId(memberId), name, peerAddress };
   const host = unmapIpv4(extractHost(from));
-  const by =
+  const auditInfo =
     authMethod === undefined
       ? { actor: formatActor(name, [`ip:${host}`]), reason: 'joined without authentication' }
       : {
           actor: formatActor('', [memberIdentity(name)]),
           reason: `joined from ${host}, authenticated by ${authMethod}`,
         };
-  const change = { action: 'join', member, by } as const;
+  const change = { action: 'join', member, by: auditInfo } as const;
   handler.changeMembers(change, JOIN_TIMEOUT_MS, ({ code, text, isSettled }) =>
     respond(null, { code: code ?? '', text, settled: isSettled }),
   );

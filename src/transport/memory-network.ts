@@ -79,24 +79,25 @@ export class MemoryNetwork {
 
   /** Simulates a crash of the member's process. Frames in flight to it are lost. */
   kill(id: MemberId): void {
-    const killed = this.#members.get(id);
-    if (killed === undefined) return;
+    const killedTransport = this.#members.get(id);
+    if (killedTransport === undefined) return;
     this.#members.delete(id);
-    killed.markDead();
-    for (const other of this.#members.values()) this.#closeLink(killed, other);
+    killedTransport.markDead();
+    for (const otherTransport of this.#members.values())
+      this.#closeLink(killedTransport, otherTransport);
   }
 
-  #closeLink(killed: MemoryTransport, observer: MemoryTransport): void {
+  #closeLink(killedTransport: MemoryTransport, observer: MemoryTransport): void {
     const detectHalfOpen = (): void =>
-      this.options.schedule(HALF_OPEN_DETECTION_MS, () => observer.dropLink(killed));
-    const detectionDelayMs = this.options.policy.closeDetectionMs(killed.id, observer.id);
+      this.options.schedule(HALF_OPEN_DETECTION_MS, () => observer.dropLink(killedTransport));
+    const detectionDelayMs = this.options.policy.closeDetectionMs(killedTransport.id, observer.id);
     if (detectionDelayMs === undefined) {
       detectHalfOpen();
       return;
     }
     this.options.schedule(detectionDelayMs, () => {
       // The close notification travels over the same channel, so a partition hides it.
-      if (this.isOpen(observer.id, killed.id)) observer.onPeerClosed(killed);
+      if (this.isOpen(observer.id, killedTransport.id)) observer.onPeerClosed(killedTransport);
       else detectHalfOpen();
     });
   }
@@ -139,7 +140,8 @@ export class MemoryNetwork {
 
   /** Makes the other members dial a member that has started listening. */
   announce(id: MemberId): void {
-    for (const other of this.#members.values()) if (other.id !== id) other.dial(id);
+    for (const otherTransport of this.#members.values())
+      if (otherTransport.id !== id) otherTransport.dial(id);
   }
 
   /** Sends a frame. Each delivery decodes its own copy of the bytes, as if read from a socket. */
@@ -333,7 +335,6 @@ export class MemoryTransport implements Transport {
     return Promise.resolve();
   }
 
-
   /** Marks the process as dead. The handler receives no further calls. */
   markDead(): void {
     this.#alive = false;
@@ -352,11 +353,11 @@ export class MemoryTransport implements Transport {
   }
 
   /** Handles a connection closed by the peer, and probes whether the peer is down. */
-  onPeerClosed(killed: MemoryTransport): void {
-    if (!this.#removeLink(killed)) return;
+  onPeerClosed(killedTransport: MemoryTransport): void {
+    if (!this.#removeLink(killedTransport)) return;
     const { schedule, policy } = this.#network.options;
-    schedule(policy.dialMs(this.id, killed.id), () => this.#probe(killed.id));
-    this.dial(killed.id);
+    schedule(policy.dialMs(this.id, killedTransport.id), () => this.#probe(killedTransport.id));
+    this.dial(killedTransport.id);
   }
 
   /** Closes the link from this side and redials. */
@@ -366,8 +367,8 @@ export class MemoryTransport implements Transport {
 
   receiveMessages(from: MemberId, messages: readonly PeerMessage[]): void {
     if (!this.#alive || this.#handler === undefined) return;
-    const addressed = filterAddressedMessages(messages, from, this.id);
-    if (addressed.length > 0) this.#handler.receive(from, addressed);
+    const addressedMessages = filterAddressedMessages(messages, from, this.id);
+    if (addressedMessages.length > 0) this.#handler.receive(from, addressedMessages);
   }
 
   serve(request: CheckpointRequest): AsyncIterator<CheckpointChunk> | undefined {
@@ -379,8 +380,8 @@ export class MemoryTransport implements Transport {
   }
 
   #shouldDial(to: MemberId): boolean {
-    const started = this.#alive && this.#handler !== undefined;
-    return started && this.#peers.has(to) && !this.#links.has(to);
+    const isStarted = this.#alive && this.#handler !== undefined;
+    return isStarted && this.#peers.has(to) && !this.#links.has(to);
   }
 
   #connect(to: MemberId): void {
@@ -392,8 +393,8 @@ export class MemoryTransport implements Transport {
       this.#handler!.onSuperseded(clusterEpoch);
     if (!this.#isCompatible(target)) return;
     this.#links.set(to, target);
-    const remembered = target.#handler.getPeerRecord(this.id);
-    if (remembered !== undefined) this.#handler!.onPeerRecord(remembered);
+    const rememberedProgress = target.#handler.getPeerRecord(this.id);
+    if (rememberedProgress !== undefined) this.#handler!.onPeerRecord(rememberedProgress);
     this.#handler!.connected(to);
     target.#onInboundLink(this);
   }
@@ -442,14 +443,14 @@ export class MemoryTransport implements Transport {
 
 /** Returns a copy of the next checkpoint chunk, as if read from a socket. */
 async function nextChunk(source: AsyncIterator<CheckpointChunk>): Promise<CheckpointChunk> {
-  const next = await source.next().catch((cause) => {
+  const nextResult = await source.next().catch((cause) => {
     throw new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${String(cause)}`, {
       cause,
     });
   });
-  if (next.done === true)
+  if (nextResult.done === true)
     throw new RollcallError('UNAVAILABLE', 'the checkpoint transfer ended before its last chunk');
-  const { meta, rows, done } = next.value;
+  const { meta, rows, done } = nextResult.value;
   return { rows: rows.slice(), done, ...(meta === undefined ? {} : { meta: meta.slice() }) };
 }
 

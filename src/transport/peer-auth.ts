@@ -140,11 +140,11 @@ export class PeerAuthenticator {
       new PeerHandshake(socket, PEER_AUTH_TIMEOUT_MS),
       '',
       async (handshake, localIntroduction) => {
-        const first = await handshake.receive();
+        const firstFrame = await handshake.receive();
         const isEncrypted = socket instanceof TLSSocket;
-        if (first.kind === 'hello' || (this.#needsTls && !isEncrypted))
+        if (firstFrame.kind === 'hello' || (this.#needsTls && !isEncrypted))
           throw new PeerRejectedError(this.authRequiredMessage);
-        const dialing = expectFrame('introduction', first);
+        const dialing = expectFrame('introduction', firstFrame);
         const [peer, introductions] = [
           this.#validateIntroduction(dialing, socket, false),
           { dialing, dialed: localIntroduction },
@@ -230,8 +230,12 @@ export class PeerAuthenticator {
    * Returns whether the peer proved that it knows the join secret. Throws if its proof is wrong and
    * the secret is required.
    */
-  #verifyProof({ name }: Introduction, receivedProof: Uint8Array, expected: Uint8Array): boolean {
-    if (proofsMatch(receivedProof, expected)) return expected !== NO_PROOF;
+  #verifyProof(
+    { name }: Introduction,
+    receivedProof: Uint8Array,
+    expectedProof: Uint8Array,
+  ): boolean {
+    if (proofsMatch(receivedProof, expectedProof)) return expectedProof !== NO_PROOF;
     const { self, onSecretMismatch } = this.#options;
     const message = `${name} and ${self.name} have different join secrets: start both with the same --join-secret-file`;
     if (this.#needsSecret) throw new PeerRejectedError(message);
@@ -333,8 +337,10 @@ export function computeSecretProof(
   return createHmac('sha256', secret).update(writer.finish()).digest();
 }
 
-export function proofsMatch(receivedProof: Uint8Array, expected: Uint8Array): boolean {
-  return receivedProof.length === expected.length && timingSafeEqual(receivedProof, expected);
+export function proofsMatch(receivedProof: Uint8Array, expectedProof: Uint8Array): boolean {
+  return (
+    receivedProof.length === expectedProof.length && timingSafeEqual(receivedProof, expectedProof)
+  );
 }
 
 /** One side rejected the other during the handshake. Redialing soon will not help. */

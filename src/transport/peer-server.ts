@@ -212,11 +212,11 @@ type PeerProtocol = 'introduction' | 'link' | 'tls' | 'call';
 const FIRST_BYTES_TIMEOUT_MS = 2_000;
 
 /** Detects the protocol of a connection to the peer port from its first bytes. */
-function sniffPeerProtocol(socket: Socket, next: (protocol: PeerProtocol) => void): void {
+function sniffPeerProtocol(socket: Socket, onDetected: (protocol: PeerProtocol) => void): void {
   const hasEnoughBytes = (firstBytes: Buffer): boolean => detectProtocol(firstBytes) !== undefined;
   const sniffOptions = { timeoutMs: FIRST_BYTES_TIMEOUT_MS, hasEnoughBytes };
   sniff.sniffProtocol(socket, sniffOptions, (firstBytes) =>
-    next(detectProtocol(firstBytes) ?? 'link'),
+    onDetected(detectProtocol(firstBytes) ?? 'link'),
   );
 }
 
@@ -302,16 +302,16 @@ export class PeerConnectionLimiter {
   }
 
   #findEvictionCandidate(): Socket | undefined {
-    const pinned = new Set(this.#pinnedAddresses.values());
-    const unpinned = [...this.#sockets].filter(
-      ([remoteAddress, { destroyed }]) => !pinned.has(remoteAddress) && !destroyed,
+    const pinnedAddresses = new Set(this.#pinnedAddresses.values());
+    const unpinnedSockets = [...this.#sockets].filter(
+      ([remoteAddress, { destroyed }]) => !pinnedAddresses.has(remoteAddress) && !destroyed,
     );
-    const unauthenticated = unpinned.filter(
+    const unauthenticatedSockets = unpinnedSockets.filter(
       ([remoteAddress]) => !this.#identities.has(remoteAddress),
     );
     const [countByHost, candidates] = [
       new Map<string, number>(),
-      unauthenticated.length > 0 ? unauthenticated : unpinned,
+      unauthenticatedSockets.length > 0 ? unauthenticatedSockets : unpinnedSockets,
     ];
     for (const [remoteAddress] of candidates)
       countByHost.set(

@@ -174,20 +174,25 @@ export class SocketTransport implements Transport {
   async bootstrap(options: TransportBootstrapOptions): Promise<ClusterInfo> {
     assert(this.#bootstrap === undefined, 'bootstrap must be called only once');
     const { self, logger } = this.#options;
-    const { signal: callerSignal, maxSupportedVersion = MAX_SUPPORTED_VERSION, ...rest } = options;
+    const {
+      signal: callerSignal,
+      maxSupportedVersion = MAX_SUPPORTED_VERSION,
+      ...bootstrapOptions
+    } = options;
     const { initialMembers, joinVia = [] } = options;
     const ownAddress = initialMembers.find(({ name }) => name === self.name)?.peerAddress;
     const allAddresses = [...initialMembers.map(({ peerAddress }) => peerAddress), ...joinVia];
     this.#configuredAddresses = allAddresses.filter((address) => address !== ownAddress);
-    const closing = this.#closing.signal;
+    const closingSignal = this.#closing.signal;
     this.#bootstrap = new ClusterBootstrap({
-      ...rest,
+      ...bootstrapOptions,
       maxSupportedVersion,
       self,
       cluster: this.#cluster,
       authenticator: this.#authenticator,
       logger,
-      signal: callerSignal === undefined ? closing : AbortSignal.any([callerSignal, closing]),
+      signal:
+        callerSignal === undefined ? closingSignal : AbortSignal.any([callerSignal, closingSignal]),
     });
     const cluster = await this.#bootstrap.run();
     this.#clusterEpoch = cluster.clusterEpoch;
@@ -303,10 +308,10 @@ export class SocketTransport implements Transport {
 
   async forwardRequest(
     member: MemberId,
-    forwarded: ForwardedRequest,
+    forwardedRequest: ForwardedRequest,
     timeoutMs: number,
   ): Promise<Uint8Array> {
-    return forwardToPeer(forwarded, {
+    return forwardToPeer(forwardedRequest, {
       ...this.#getRoute(member),
       authenticator: this.#authenticator,
       timeoutMs,
@@ -329,9 +334,9 @@ export class SocketTransport implements Transport {
     this.#closing.abort();
     const links = [...this.#links].map(([id, link]) => this.#dropLink(id, link));
     // Close the listener before the links, so that a peer's liveness probe finds the port closed.
-    const closed = this.#server?.close();
+    const serverClosed = this.#server?.close();
     for (const stream of this.#streams) stream.end('the member is shutting down');
-    await Promise.all([closed, ...links]);
+    await Promise.all([serverClosed, ...links]);
   }
 
   #createLink(peer: ConfiguredMember): PeerLink {
@@ -387,14 +392,14 @@ export class SocketTransport implements Transport {
 
   #deliver(from: MemberId, messages: readonly PeerMessage[]): void {
     if (this.#closing.signal.aborted) return;
-    const addressed = filterAddressedMessages(messages, from, this.#options.self.id);
-    if (addressed.length < messages.length) {
+    const validMessages = filterAddressedMessages(messages, from, this.#options.self.id);
+    if (validMessages.length < messages.length) {
       this.#options.logger.warn(
         { event: 'peer.misdirected', peer: from },
         'dropped peer messages with a wrong sender or recipient',
       );
     }
-    if (addressed.length > 0) this.#handler!.receive(from, addressed);
+    if (validMessages.length > 0) this.#handler!.receive(from, validMessages);
   }
 
   #accept(socket: Socket, authenticatedPeer: Introduction | undefined): void {
@@ -459,7 +464,7 @@ export class SocketTransport implements Transport {
     if (error !== undefined) return respond(error);
     void handleForwardedRequest(
       call.request,
-      (forwarded) => this.#handler!.handleForwarded(forwarded),
+      (forwardedRequest) => this.#handler!.handleForwarded(forwardedRequest),
       respond,
     );
   }

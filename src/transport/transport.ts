@@ -186,21 +186,23 @@ export function validateHello(
  * of the member with that ID, if known.
  */
 export function validateClaimedIdentity(
-  claimed: { readonly memberId: string; readonly name: string },
-  authenticated: Introduction | undefined,
+  claimedIdentity: { readonly memberId: string; readonly name: string },
+  authenticatedIdentity: Introduction | undefined,
   registeredName?: string,
 ): string | undefined {
-  if (authenticated === undefined) return undefined;
-  const { name, memberId } = authenticated;
-  if (claimed.memberId !== memberId || claimed.name !== name)
-    return `${name} (${memberId}) claims to be ${claimed.name} (${claimed.memberId})`;
+  if (authenticatedIdentity === undefined) return undefined;
+  const { name, memberId } = authenticatedIdentity;
+  if (claimedIdentity.memberId !== memberId || claimedIdentity.name !== name)
+    return `${name} (${memberId}) claims to be ${claimedIdentity.name} (${claimedIdentity.memberId})`;
   if (registeredName === undefined || registeredName === name) return undefined;
   return `${name} uses the member ID of ${registeredName}`;
 }
 
 /** Returns whether the cluster names differ. A hello without a cluster name matches any name. */
-function haveDifferentClusterNames({ cluster }: PeerHello, other: PeerHello): boolean {
-  return cluster !== undefined && other.cluster !== undefined && cluster !== other.cluster;
+function haveDifferentClusterNames({ cluster }: PeerHello, otherHello: PeerHello): boolean {
+  return (
+    cluster !== undefined && otherHello.cluster !== undefined && cluster !== otherHello.cluster
+  );
 }
 
 /**
@@ -208,10 +210,11 @@ function haveDifferentClusterNames({ cluster }: PeerHello, other: PeerHello): bo
  * sender of `otherHello`, as after a restore. The cluster names must match, because a restored copy
  * may be tested under another name.
  */
-export function isOutdated(hello: PeerHello, other: PeerHello): boolean {
-  if (hello.clusterEpoch === undefined || other.clusterEpoch === undefined) return false;
+export function isOutdated(hello: PeerHello, otherHello: PeerHello): boolean {
+  if (hello.clusterEpoch === undefined || otherHello.clusterEpoch === undefined) return false;
   return (
-    !haveDifferentClusterNames(hello, other) && isLaterEpoch(other.clusterEpoch, hello.clusterEpoch)
+    !haveDifferentClusterNames(hello, otherHello) &&
+    isLaterEpoch(otherHello.clusterEpoch, hello.clusterEpoch)
   );
 }
 
@@ -221,8 +224,8 @@ export function filterAddressedMessages(
   from: MemberId,
   to: MemberId,
 ): readonly PeerMessage[] {
-  const isAddressed = (m: PeerMessage) =>
-    m.type !== 'raft' || (m.message.from === from && m.message.to === to);
+  const isAddressed = (message: PeerMessage) =>
+    message.type !== 'raft' || (message.message.from === from && message.message.to === to);
   return messages.every(isAddressed) ? messages : messages.filter(isAddressed);
 }
 

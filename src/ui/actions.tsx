@@ -44,18 +44,18 @@ function formatUntil(choice: string): string {
  */
 export function confirmDrain(service: ServiceRow, instances: readonly InstanceRow[]): void {
   const ids = instances.map(({ id }) => id);
-  const [first = ''] = ids;
+  const [firstId = ''] = ids;
   const remainingUp = service.up - instances.filter(isHealthyRow).length;
   const names = ids.map((id) => `${service.name}/${id}`);
   const subject = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service.name}`;
-  const isLast = remainingUp <= 0;
+  const leavesNoneUp = remainingUp <= 0;
   showConfirmDialog({
-    title: isLast
+    title: leavesNoneUp
       ? `No instance of ${service.name} would remain UP`
       : `Drain ${subject} in ${clusterName()}?`,
-    body: isLast ? (
+    body: leavesNoneUp ? (
       <p>
-        {ids.length === 1 ? `${first} is` : 'These are'} the last{' '}
+        {ids.length === 1 ? `${firstId} is` : 'These are'} the last{' '}
         {ids.length === 1 ? 'instance' : 'instances'} of {service.name} in {clusterName()} that{' '}
         {ids.length === 1 ? 'is' : 'are'} UP. Callers would have no instance to call.
       </p>
@@ -74,10 +74,10 @@ export function confirmDrain(service: ServiceRow, instances: readonly InstanceRo
     ),
     choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
     needsReason: () => true,
-    ...(isLast ? { confirmText: service.name, isDestructive: true } : {}),
+    ...(leavesNoneUp ? { confirmText: service.name, isDestructive: true } : {}),
     command: ({ reason, choice }) =>
       formatCommand(['drain', ...names], { for: choice, reason: reason || 'REASON' }),
-    button: isLast ? 'Drain anyway' : `Drain ${ids.length === 1 ? first : ids.length}`,
+    button: leavesNoneUp ? 'Drain anyway' : `Drain ${ids.length === 1 ? firstId : ids.length}`,
     execute: (inputs) => drain(service.name, ids, inputs),
   });
 }

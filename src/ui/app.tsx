@@ -31,15 +31,16 @@ export function App() {
   const { page, names } = currentRoute.value;
   const routePath = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
-  const issues = issueCount.value;
+  const issueTotal = issueCount.value;
   // Update the tab title together with the page. `useEffect` would wait for an animation frame,
   // which is late on a busy machine.
   useLayoutEffect(() => {
     const pageTitle = names.at(-1) ?? PAGE_TITLES[page];
-    const count = issues > 0 ? `(${issues}) ` : '';
-    document.title = count + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
-    showIcon(issues > 0);
-  }, [routePath, cluster, issues]);
+    const issueCountPrefix = issueTotal > 0 ? `(${issueTotal}) ` : '';
+    document.title =
+      issueCountPrefix + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
+    showIcon(issueTotal > 0);
+  }, [routePath, cluster, issueTotal]);
   // Scroll to the top when the route changes, but not when the current view updates.
   useLayoutEffect(() => scrollTo(0, 0), [routePath]);
   const mustSignIn = viewError.value?.code === 'UNAUTHENTICATED';

@@ -59,15 +59,15 @@ export function TopBar() {
 function Search() {
   const inputRef = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
-    const focus = (event: KeyboardEvent) => {
+    const focusSearchOnSlash = (event: KeyboardEvent) => {
       const isTyping =
         event.target instanceof Element && event.target.matches('input, textarea, select');
       if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return;
       event.preventDefault();
       inputRef.current!.select();
     };
-    addEventListener('keydown', focus);
-    return () => removeEventListener('keydown', focus);
+    addEventListener('keydown', focusSearchOnSlash);
+    return () => removeEventListener('keydown', focusSearchOnSlash);
   }, []);
   const { page, query } = currentRoute.value;
   const search = (text: string) => {
@@ -130,11 +130,11 @@ setScheme(loadPreference('scheme') ?? '');
 function Menu() {
   const detailsRef = useRef<HTMLDetailsElement>(null);
   useLayoutEffect(() => {
-    const close = ({ target }: Event) => {
+    const closeOnOutsideClick = ({ target }: Event) => {
       if (!detailsRef.current!.contains(target as Node)) detailsRef.current!.open = false;
     };
-    addEventListener('pointerdown', close);
-    return () => removeEventListener('pointerdown', close);
+    addEventListener('pointerdown', closeOnOutsideClick);
+    return () => removeEventListener('pointerdown', closeOnOutsideClick);
   }, []);
   const { actor = '', may } = frame.value ?? {};
   const signOut = async () => {

@@ -14,13 +14,13 @@ export function ClusterPage() {
   const { view } = useView('cluster', {});
   if (view === undefined) return <Loading />;
   const { members, failureTolerance, totalSessions, nodes, watches } = view;
-  const unhealthy = members.filter(({ isHealthy }) => !isHealthy);
+  const unhealthyMembers = members.filter(({ isHealthy }) => !isHealthy);
   return (
     <>
       <div class="head cluster-head">
         <h1>Cluster</h1>
-        <p class={unhealthy.length > 0 ? 'tolerance unhealthy' : 'tolerance'}>
-          <Icon name={unhealthy.length > 0 ? 'risk' : 'healthy'} /> {failureTolerance}
+        <p class={unhealthyMembers.length > 0 ? 'tolerance unhealthy' : 'tolerance'}>
+          <Icon name={unhealthyMembers.length > 0 ? 'risk' : 'healthy'} /> {failureTolerance}
         </p>
       </div>
       {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
@@ -29,7 +29,7 @@ export function ClusterPage() {
           <MemberCard key={member.name} member={member} />
         ))}
       </ul>
-      {unhealthy.length > 0 && <RecoveryHelp view={view} />}
+      {unhealthyMembers.length > 0 && <RecoveryHelp view={view} />}
       {view.tokenWarning !== undefined && (
         <section class="card help">
           <h2>Expiring tokens</h2>

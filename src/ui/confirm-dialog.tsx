@@ -101,7 +101,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
   };
   const isReasonRequired = dialog.needsReason?.(inputs) === true;
   const isConfirmed = dialog.confirmText === undefined || typedText.value === dialog.confirmText;
-  const button = typeof dialog.button === 'string' ? dialog.button : dialog.button(inputs);
+  const buttonLabel = typeof dialog.button === 'string' ? dialog.button : dialog.button(inputs);
   return (
     <dialog
       ref={dialogRef}
@@ -130,7 +130,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
             class={dialog.isDestructive ? 'main danger' : 'main'}
             disabled={isSubmitting.value || !isConfirmed || !canAct.value}
           >
-            {isSubmitting.value ? 'Applying …' : button}
+            {isSubmitting.value ? 'Applying …' : buttonLabel}
           </button>
         </div>
         <p class="command-label">Equivalent command</p>

@@ -17,16 +17,16 @@ interface CopyButtonProps {
 
 export function CopyButton({ text, description, label = 'Copy' }: CopyButtonProps) {
   const isCopied = useSignal(false);
-  const button = useRef<HTMLButtonElement>(null);
+  const buttonRef = useRef<HTMLButtonElement>(null);
   const copy = async () => {
-    await copyText(typeof text === 'string' ? text : text(), button.current!);
+    await copyText(typeof text === 'string' ? text : text(), buttonRef.current!);
     isCopied.value = true;
     setTimeout(() => {
       isCopied.value = false;
     }, COPIED_LABEL_MS);
   };
   return (
-    <button type="button" class="quiet copy" ref={button} onClick={copy}>
+    <button type="button" class="quiet copy" ref={buttonRef} onClick={copy}>
       <Icon name={isCopied.value ? 'healthy' : 'copy'} />
       <span aria-live="polite">{isCopied.value ? 'Copied' : label}</span>
       <span class="visually-hidden"> {description}</span>

@@ -79,7 +79,7 @@ function DiffSide({ line, kind }: DiffSideProps) {
 /**
  * Computes the rows of the diff. The diff library is loaded lazily, since only this view needs it.
  */
-async function computeLinePairs(before: string, after: string): Promise<readonly LinePair[]> {
+async function computeLinePairs(oldText: string, newText: string): Promise<readonly LinePair[]> {
   const { diffLines } = await import('diff');
   const pairs: LinePair[] = [];
   let [oldNumber, newNumber] = [0, 0];
@@ -91,7 +91,7 @@ async function computeLinePairs(before: string, after: string): Promise<readonly
     }
     removed = [];
   };
-  for (const part of diffLines(before, after)) {
+  for (const part of diffLines(oldText, newText)) {
     const lines = part.value.replace(/\n$/, '').split('\n');
     if (part.removed) removed = lines.map((text) => ({ number: ++oldNumber, text }));
     else if (part.added) flush(lines.map((text) => ({ number: ++newNumber, text })));
@@ -111,19 +111,19 @@ async function computeLinePairs(before: string, after: string): Promise<readonly
 
 /** Replaces each long run of unchanged lines with its length. */
 function collapseUnchanged(pairs: readonly LinePair[]): readonly (LinePair | number)[] {
-  const isNear = (i: number) =>
+  const isNearChange = (i: number) =>
     pairs
       .slice(Math.max(0, i - CONTEXT_LINES), i + CONTEXT_LINES + 1)
       .some(({ isSame }) => !isSame);
   const items: (LinePair | number)[] = [];
-  let hidden = 0;
+  let hiddenLineCount = 0;
   pairs.forEach((pair, i) => {
-    if (isNear(i)) {
-      if (hidden > 0) items.push(hidden);
-      hidden = 0;
+    if (isNearChange(i)) {
+      if (hiddenLineCount > 0) items.push(hiddenLineCount);
+      hiddenLineCount = 0;
       items.push(pair);
-    } else hidden++;
+    } else hiddenLineCount++;
   });
-  if (hidden > 0) items.push(hidden);
+  if (hiddenLineCount > 0) items.push(hiddenLineCount);
   return items;
 }

@@ -33,10 +33,10 @@ const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
 export const getDraft = (path: string): Draft | undefined => drafts.value.get(path);
 
 function setDraft(path: string, draft: Draft | undefined): void {
-  const next = new Map(drafts.value);
-  if (draft === undefined) next.delete(path);
-  else next.set(path, draft);
-  drafts.value = next;
+  const updatedDrafts = new Map(drafts.value);
+  if (draft === undefined) updatedDrafts.delete(path);
+  else updatedDrafts.set(path, draft);
+  drafts.value = updatedDrafts;
 }
 
 export function beginDraft(path: string, value: Value | undefined, text = ''): void {

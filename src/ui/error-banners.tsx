@@ -43,14 +43,14 @@ function Banner({ kind, children }: BannerProps) {
  * preserves it.
  */
 function OtherMemberLinks() {
-  const others = frame.value?.others ?? [];
+  const otherMembers = frame.value?.others ?? [];
   // Read the signal, so that the links update when the route changes.
   currentRoute.value;
-  if (others.length === 0) return null;
+  if (otherMembers.length === 0) return null;
   return (
     <p>
       Open this page on{' '}
-      {others.map(({ name, url }, i) => (
+      {otherMembers.map(({ name, url }, i) => (
         <span key={name}>
           {i > 0 && ' · '}
           <a href={`${url}${location.hash}`}>{name}</a>

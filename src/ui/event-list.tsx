@@ -43,15 +43,15 @@ export function EventList({ list, subject }: EventListProps) {
   const nowMs = memberClock.peek();
   // Read the signal, so that the list re-renders when the time zone changes.
   zone.value;
-  let day = 'today';
+  let previousRowDay = 'today';
   return (
     <div class="event-list" ref={containerRef}>
       {updateNotice}
       <ol>
         {rows.map(({ row }) => {
           const rowDay = formatDay(row.time, nowMs);
-          const isNewDay = rowDay !== day;
-          day = rowDay;
+          const isNewDay = rowDay !== previousRowDay;
+          previousRowDay = rowDay;
           return <EventItem key={row.id} {...row} day={isNewDay ? rowDay : undefined} />;
         })}
       </ol>

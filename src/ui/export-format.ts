@@ -30,9 +30,12 @@ export const isEphemeral = ({ stat }: ListedNode): boolean => stat.kind === 'NOD
  * Returns whether the user lacks permission to read a node's data or children. Listings include
  * such nodes without their data or descendants. `nextNode` is the following node in the listing.
  */
-export function isHidden({ path, data, stat }: ListedNode, next: ListedNode | undefined): boolean {
+export function isHidden(
+  { path, data, stat }: ListedNode,
+  nextNode: ListedNode | undefined,
+): boolean {
   if (data === '' && stat.dataLength > 0) return true;
-  return stat.childCount > 0 && (next === undefined || !isWithin(next.path, path));
+  return stat.childCount > 0 && (nextNode === undefined || !isWithin(nextNode.path, path));
 }
 
 export function toExportLine({ path, data, nullData, stat }: ListedNode): string {

@@ -126,14 +126,16 @@ export function NoInstancesNotice({ name }: { readonly name: string }) {
 type Grouping = 'zone' | 'version' | 'address';
 type Rows = readonly StableRow<InstanceRow>[];
 
-function groupRowsBy(rows: Rows, by: Grouping): Map<string, Rows> {
-  const names = [...new Set(rows.map(({ row }) => row[by]))].sort();
-  return new Map(names.map((name) => [name, rows.filter(({ row }) => row[by] === name)]));
+function groupRowsBy(rows: Rows, groupingField: Grouping): Map<string, Rows> {
+  const names = [...new Set(rows.map(({ row }) => row[groupingField]))].sort();
+  return new Map(
+    names.map((name) => [name, rows.filter(({ row }) => row[groupingField] === name)]),
+  );
 }
 
 function formatGroupSummary(rows: Rows): string {
-  const up = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
-  return `${up} of ${rows.length} UP`;
+  const upCount = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
+  return `${upCount} of ${rows.length} UP`;
 }
 
 /**
@@ -268,9 +270,9 @@ function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly vi
   const { service, frame } = view;
   const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');
   const toggle = () => {
-    const next = new Set(selectedIds.value);
-    if (!next.delete(id)) next.add(id);
-    selectedIds.value = next;
+    const updatedIds = new Set(selectedIds.value);
+    if (!updatedIds.delete(id)) updatedIds.add(id);
+    selectedIds.value = updatedIds;
   };
   return (
     <div class="details">

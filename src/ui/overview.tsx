@@ -189,13 +189,13 @@ const ICONS_BY_SEVERITY: readonly IconName[] = [
  * Groups events that are close in time into one timeline marker, because overlapping icons are
  * unreadable. The marker shows the icon of the most severe event.
  */
-function toTimelineMarkers(events: readonly EventRow[], start: number) {
+function toTimelineMarkers(events: readonly EventRow[], windowStartMs: number) {
   const bucketMs = isNarrow.matches ? BUCKET_MS_NARROW : BUCKET_MS;
   const buckets = new Map<number, IconName[]>();
   for (const { time, kind } of events) {
-    const middle = (Math.floor(time / bucketMs) + 0.5) * bucketMs;
-    const bucketTime = Math.min(middle, start + TIMELINE_WINDOW_MS);
-    if (bucketTime > start)
+    const bucketMidpointMs = (Math.floor(time / bucketMs) + 0.5) * bucketMs;
+    const bucketTime = Math.min(bucketMidpointMs, windowStartMs + TIMELINE_WINDOW_MS);
+    if (bucketTime > windowStartMs)
       buckets.set(bucketTime, [...(buckets.get(bucketTime) ?? []), getEventIcon(kind)]);
   }
   return [...buckets].map(([time, icons]) => {
@@ -209,10 +209,13 @@ function toTimelineMarkers(events: readonly EventRow[], start: number) {
  * same content.
  */
 function Timeline({ view }: { readonly view: OverviewView }) {
-  const end = memberClock.value;
-  const start = end - TIMELINE_WINDOW_MS;
-  const toX = (time: number) => `${((time - start) / TIMELINE_WINDOW_MS) * 100}%`;
-  const tickTimes = Array.from({ length: 3 }, (_, i) => Math.ceil(start / 300_000 + i) * 300_000);
+  const windowEndMs = memberClock.value;
+  const windowStartMs = windowEndMs - TIMELINE_WINDOW_MS;
+  const toX = (time: number) => `${((time - windowStartMs) / TIMELINE_WINDOW_MS) * 100}%`;
+  const tickTimes = Array.from(
+    { length: 3 },
+    (_, i) => Math.ceil(windowStartMs / 300_000 + i) * 300_000,
+  );
   return (
     <svg class="timeline" aria-hidden="true">
       <line x1="0" x2="100%" y1="26" y2="26" />
@@ -224,7 +227,7 @@ function Timeline({ view }: { readonly view: OverviewView }) {
           </text>
         </g>
       ))}
-      {toTimelineMarkers(view.events, start).map(({ time, icon, count }) => (
+      {toTimelineMarkers(view.events, windowStartMs).map(({ time, icon, count }) => (
         <svg key={time} x={toX(time)} y="4" class="marker" aria-hidden="true">
           <g transform="translate(-8)">
             <Icon name={icon} />

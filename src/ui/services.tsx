@@ -100,8 +100,8 @@ function ServiceTable({
 }: Listing<ServicesView> & { readonly subject: string }) {
   const tableRef = useRef<HTMLTableElement>(null);
   const { rows, updateNotice } = useStableList(tableRef, view.rows, ({ name }) => name, subject);
-  const from = Number(currentRoute.value.query.from ?? 0);
-  const last = from + view.rows.length;
+  const pageOffset = Number(currentRoute.value.query.from ?? 0);
+  const pageEnd = pageOffset + view.rows.length;
   const hasCalls = view.rows.some(({ calls }) => calls !== undefined);
   return (
     <>
@@ -129,23 +129,26 @@ function ServiceTable({
           ))}
         </tbody>
       </table>
-      {(from > 0 || last < view.matching) && (
+      {(pageOffset > 0 || pageEnd < view.matching) && (
         <p class="pages">
-          {from > 0 && (
+          {pageOffset > 0 && (
             <a
               href={buildHref('services', [], {
                 ...currentRoute.value.query,
-                from: from > 200 ? `${from - 200}` : '',
+                from: pageOffset > 200 ? `${pageOffset - 200}` : '',
               })}
             >
               Previous
             </a>
           )}
           <span>
-            {formatInteger(from + 1)} to {formatInteger(last)} of {formatInteger(view.matching)}
+            {formatInteger(pageOffset + 1)} to {formatInteger(pageEnd)} of{' '}
+            {formatInteger(view.matching)}
           </span>
-          {last < view.matching && (
-            <a href={buildHref('services', [], { ...currentRoute.value.query, from: `${last}` })}>
+          {pageEnd < view.matching && (
+            <a
+              href={buildHref('services', [], { ...currentRoute.value.query, from: `${pageEnd}` })}
+            >
               Next
             </a>
           )}

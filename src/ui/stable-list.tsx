@@ -44,28 +44,28 @@ export function useStableList<T>(
   getKey: (row: T) => string,
   subject: string,
 ): StableList<T> {
-  const previous = useRef({ subject, rows: [] as readonly StableRow<T>[] });
+  const previousRender = useRef({ subject, rows: [] as readonly StableRow<T>[] });
   const latestByKey = new Map(list.map((row) => [getKey(row), row]));
   const isFrozen =
-    previous.current.subject === subject &&
-    previous.current.rows.length > 0 &&
-    !isSameOrder(previous.current.rows, list, getKey) &&
+    previousRender.current.subject === subject &&
+    previousRender.current.rows.length > 0 &&
+    !isSameOrder(previousRender.current.rows, list, getKey) &&
     isUserInteracting(container.current);
   const rows = isFrozen
-    ? previous.current.rows.map(({ row }) => {
-        const latest = latestByKey.get(getKey(row));
-        return { row: latest ?? row, isRemoved: latest === undefined };
+    ? previousRender.current.rows.map(({ row }) => {
+        const latestRow = latestByKey.get(getKey(row));
+        return { row: latestRow ?? row, isRemoved: latestRow === undefined };
       })
     : list.map((row) => ({ row, isRemoved: false }));
   useEffect(() => {
-    previous.current = { subject, rows };
+    previousRender.current = { subject, rows };
   });
   // Subscribe to the clock, to check again every second until the user stops interacting.
   if (isFrozen) clock.value;
   const visibleKeys = new Set(rows.map(({ row }) => getKey(row)));
   const newRowCount = isFrozen ? list.filter((row) => !visibleKeys.has(getKey(row))).length : 0;
   const showLatest = () => {
-    previous.current = { subject: '', rows: [] };
+    previousRender.current = { subject: '', rows: [] };
     clock.value = now();
   };
   const updateNotice = newRowCount > 0 && (

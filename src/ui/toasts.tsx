@@ -18,10 +18,10 @@ const VISIBLE_TOASTS_MAX = 3;
 const toasts = signal<readonly Toast[]>([]);
 
 export function showToast(toast: Toast): void {
-  const others = toasts.value.filter(
+  const otherToasts = toasts.value.filter(
     ({ dedupeKey }) => dedupeKey === undefined || dedupeKey !== toast.dedupeKey,
   );
-  toasts.value = [...others, toast].slice(-VISIBLE_TOASTS_MAX);
+  toasts.value = [...otherToasts, toast].slice(-VISIBLE_TOASTS_MAX);
   setTimeout(() => dismiss(toast), toast.action || toast.isError ? LONG_TOAST_MS : SHORT_TOAST_MS);
 }
 

@@ -117,48 +117,48 @@ export function ReplacementPreview({ before, after }: Record<'before' | 'after',
 
 export async function confirmRestore(
   path: string,
-  current: Value,
-  earlier: ValueVersion,
+  currentValue: Value,
+  earlierVersion: ValueVersion,
 ): Promise<void> {
   const [earlierBytes, currentBytes] = await Promise.all([
-    fetchValue(path, earlier.revision),
+    fetchValue(path, earlierVersion.revision),
     fetchValue(path),
   ]);
   showConfirmDialog({
-    title: `Restore version ${earlier.version} of ${path} as version ${current.version + 1}?`,
+    title: `Restore version ${earlierVersion.version} of ${path} as version ${currentValue.version + 1}?`,
     body: <ReplacementPreview before={currentBytes} after={earlierBytes} />,
     isWide: true,
     command: ({ reason }) =>
-      formatCommand(['tree', 'restore', path, String(earlier.revision)], { reason }),
-    button: `Restore version ${earlier.version}`,
+      formatCommand(['tree', 'restore', path, String(earlierVersion.revision)], { reason }),
+    button: `Restore version ${earlierVersion.version}`,
     execute: async ({ reason }) => {
       const { version } = await writeValue(path, earlierBytes, {
-        revision: current.revision,
+        revision: currentValue.revision,
         reason,
       });
       return {
-        text: `Version ${earlier.version} of ${path} was restored as version ${version}.`,
+        text: `Version ${earlierVersion.version} of ${path} was restored as version ${version}.`,
       };
     },
   });
 }
 
-export function confirmReplace(path: string, current: Value, file: File): void {
+export function confirmReplace(path: string, currentValue: Value, file: File): void {
   showConfirmDialog({
     title: `Replace the value of ${path} with ${file.name}?`,
     body: (
       <p>
-        {describeSize(file.size)} will replace {describeSize(current.bytes)}, byte for byte.
+        {describeSize(file.size)} will replace {describeSize(currentValue.bytes)}, byte for byte.
       </p>
     ),
     command: ({ reason }) =>
       formatCommand(['tree', 'set', path, `@${file.name}`], {
-        'if-version': String(current.version),
+        'if-version': String(currentValue.version),
         reason,
       }),
-    button: `Save version ${current.version + 1}`,
+    button: `Save version ${currentValue.version + 1}`,
     execute: async ({ reason }) => {
-      const { version } = await writeValue(path, file, { revision: current.revision, reason });
+      const { version } = await writeValue(path, file, { revision: currentValue.revision, reason });
       return { text: `Version ${version} of ${path} was saved.` };
     },
   });
@@ -167,15 +167,15 @@ export function confirmReplace(path: string, current: Value, file: File): void {
 export function confirmDelete({ path, value, children, hasMore }: TreeView): void {
   const name = splitPath(path).at(-1)!;
   const hasChildren = children.length > 0;
-  const count = `${children.length}${hasMore ? ' or more' : ''}`;
+  const childCountText = `${children.length}${hasMore ? ' or more' : ''}`;
   showConfirmDialog({
     title: `Delete ${path}${hasChildren ? ' and its subtree' : ''} in ${clusterName()}?`,
     body: (
       <>
         {hasChildren && (
           <p>
-            {count} {children.length === 1 ? 'child' : 'children'} will be deleted too, along with
-            any descendants:{' '}
+            {childCountText} {children.length === 1 ? 'child' : 'children'} will be deleted too,
+            along with any descendants:{' '}
             {children
               .slice(0, 10)
               .map((child) => splitPath(child.path).at(-1))

@@ -16,7 +16,7 @@ function showError(error: unknown): void {
 
 export function ExportButton({ path }: { readonly path: string }) {
   const isExporting = useSignal(false);
-  const run = async () => {
+  const runExport = async () => {
     isExporting.value = true;
     await loadImportExport()
       .then(({ exportValues }) => exportValues(path))
@@ -24,7 +24,7 @@ export function ExportButton({ path }: { readonly path: string }) {
     isExporting.value = false;
   };
   return (
-    <button type="button" disabled={isExporting.value} onClick={run}>
+    <button type="button" disabled={isExporting.value} onClick={runExport}>
       {isExporting.value ? 'Exporting …' : 'Export'}
     </button>
   );

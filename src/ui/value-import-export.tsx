@@ -47,16 +47,18 @@ async function listNodes(
   fallbackCommand: string,
 ): Promise<readonly ListedNode[]> {
   const allNodes: ListedNode[] = [];
-  let [after, totalBytes] = ['', 0];
+  let [pageCursor, totalBytes] = ['', 0];
   const subtreeParams = isRecursive ? { recursive: 'true', withData: 'true' } : {};
   do {
-    const response = await request(nodeApiPath(path, { list: 'true', ...subtreeParams, after }));
+    const response = await request(
+      nodeApiPath(path, { list: 'true', ...subtreeParams, after: pageCursor }),
+    );
     const { nodes, nextAfter } = await response.json();
     allNodes.push(...nodes);
     totalBytes += nodes.reduce((sum: number, { data }: ListedNode) => sum + data.length, 0);
     if (totalBytes > UI_FILE_BYTES_MAX) throw tooLargeError(fallbackCommand);
-    after = nextAfter;
-  } while (after !== '');
+    pageCursor = nextAfter;
+  } while (pageCursor !== '');
   return allNodes;
 }
 
@@ -67,17 +69,17 @@ function tooLargeError(fallbackCommand: string): Error {
 }
 
 export async function exportValues(path: string): Promise<void> {
-  const asCommand = formatCommand(['tree', 'export', path]);
+  const cliCommand = formatCommand(['tree', 'export', path]);
   const roots =
     path === ROOT
-      ? (await listNodes(ROOT, false, asCommand))
+      ? (await listNodes(ROOT, false, cliCommand))
           .map((node) => node.path)
           .filter((root) => root !== CATALOG_ROOT)
       : [path];
   const lines: string[] = [];
   let hiddenCount = 0;
   for (const root of roots) {
-    const nodes = await listNodes(root, true, asCommand);
+    const nodes = await listNodes(root, true, cliCommand);
     hiddenCount += nodes.filter((node, i) => isHidden(node, nodes[i + 1])).length;
     lines.push(...nodes.filter((node) => !isEphemeral(node)).map(toExportLine));
   }
@@ -107,12 +109,12 @@ interface ImportEntry extends ImportedNode {
  */
 async function compareWithTree(
   imported: readonly ImportedNode[],
-  asCommand: string,
+  cliCommand: string,
 ): Promise<readonly ImportEntry[]> {
   const currentByPath = new Map<string, NonNullable<ImportEntry['current']>>();
   const missingAncestors = new Set<string>();
   for (const root of findRoots(imported.map(({ path }) => path))) {
-    const nodes = await listNodes(root, true, asCommand).catch(ignoreNotFound);
+    const nodes = await listNodes(root, true, cliCommand).catch(ignoreNotFound);
     for (const { path, data, stat } of nodes ?? [])
       currentByPath.set(path, { data: decodeBase64(data), revision: stat.modifyRevision });
     if (nodes === undefined)
@@ -135,26 +137,26 @@ function ignoreNotFound(error: unknown): undefined {
 
 /** Returns the path's missing ancestors, from the top down. */
 async function findMissingAncestors(path: string): Promise<readonly string[]> {
-  const missing: string[] = [];
+  const missingAncestors: string[] = [];
   for (let ancestor = parentPath(path)!; ancestor !== ROOT; ancestor = parentPath(ancestor)!) {
     if ((await request(nodeApiPath(ancestor)).catch(ignoreNotFound)) !== undefined) break;
-    missing.unshift(ancestor);
+    missingAncestors.unshift(ancestor);
   }
-  return missing;
+  return missingAncestors;
 }
 
 export async function confirmImport(file: File): Promise<void> {
-  const asCommand = formatCommand(['tree', 'import', file.name]);
-  if (file.size > UI_FILE_BYTES_MAX) throw tooLargeError(asCommand);
+  const cliCommand = formatCommand(['tree', 'import', file.name]);
+  if (file.size > UI_FILE_BYTES_MAX) throw tooLargeError(cliCommand);
   const text = decodeUtf8(await file.arrayBuffer());
   if (text === undefined)
     throw new Error(`${file.name} is not a text file, so it is not a tree export.`);
-  const all = await compareWithTree(parseExport(text), asCommand);
-  const unsupported = all.filter(
+  const allEntries = await compareWithTree(parseExport(text), cliCommand);
+  const unsupported = allEntries.filter(
     ({ isUnsupported, current }) => isUnsupported && current === undefined,
   );
   // Skip the subtrees of nodes that cannot be imported.
-  const entries = all.filter(
+  const entries = allEntries.filter(
     ({ path }) => !unsupported.some((entry) => isWithin(path, entry.path)),
   );
   const added = entries.filter(({ current }) => current === undefined);
@@ -245,8 +247,8 @@ const differs = (count: number) => (count === 1 ? 'differs' : 'differ');
 
 function formatPaths(entries: readonly ImportEntry[]): string {
   const names = entries.slice(0, LISTED_PATHS_MAX).map(({ path }) => path);
-  const more = entries.length - names.length;
-  return names.join(', ') + (more > 0 ? ` and ${formatInteger(more)} more` : '');
+  const omittedCount = entries.length - names.length;
+  return names.join(', ') + (omittedCount > 0 ? ` and ${formatInteger(omittedCount)} more` : '');
 }
 
 /** A write made by an import, with the information needed to undo it. */

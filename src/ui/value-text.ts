@@ -49,8 +49,8 @@ export function validateJson(text: string): string | undefined {
 }
 
 /** Formats the first bytes as a hex dump, sixteen per line: "00000010  7b 22 …". */
-export function formatHexDump(bytes: ArrayBuffer, max = 256): string {
-  const digits = Array.from(new Uint8Array(bytes.slice(0, max)), (byte) =>
+export function formatHexDump(bytes: ArrayBuffer, maxBytes = 256): string {
+  const digits = Array.from(new Uint8Array(bytes.slice(0, maxBytes)), (byte) =>
     byte.toString(16).padStart(2, '0'),
   );
   const lines = Array.from({ length: Math.ceil(digits.length / 16) }, (_, i) => {

@@ -91,21 +91,21 @@ interface FullValue {
 
 function useFullValue(path: string, value: Value): FullValue {
   const { revision, text, mayRead } = value;
-  const loaded = useSignal<{ readonly revision: number; readonly bytes: ArrayBuffer } | undefined>(
-    undefined,
-  );
+  const fetchedValue = useSignal<
+    { readonly revision: number; readonly bytes: ArrayBuffer } | undefined
+  >(undefined);
   const needsFetch = text === undefined && mayRead;
   useEffect(() => {
     if (!needsFetch) return;
     void fetchValue(path).then(
       (bytes) => {
-        loaded.value = { revision, bytes };
+        fetchedValue.value = { revision, bytes };
       },
       () => {},
     );
   }, [path, revision, needsFetch]);
   if (!needsFetch) return { text, bytes: undefined };
-  const bytes = loaded.value?.revision === revision ? loaded.value.bytes : undefined;
+  const bytes = fetchedValue.value?.revision === revision ? fetchedValue.value.bytes : undefined;
   return { text: bytes && decodeUtf8(bytes), bytes };
 }
 

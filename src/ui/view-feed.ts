@@ -119,11 +119,12 @@ function storeView(viewKey: string, text: string): void {
   setMemberTime(view.frame.time);
   frame.value = view.frame;
   viewError.value = undefined;
-  const next = new Map(views.peek());
-  next.delete(viewKey);
-  next.set(viewKey, view);
-  for (const oldestKey of next.keys()) if (next.size > CACHED_VIEWS_MAX) next.delete(oldestKey);
-  views.value = next;
+  const updatedViews = new Map(views.peek());
+  updatedViews.delete(viewKey);
+  updatedViews.set(viewKey, view);
+  for (const oldestKey of updatedViews.keys())
+    if (updatedViews.size > CACHED_VIEWS_MAX) updatedViews.delete(oldestKey);
+  views.value = updatedViews;
   markReceived();
 }
 

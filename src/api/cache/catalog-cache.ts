@@ -108,9 +108,9 @@ export class CatalogCache implements CatalogReader<Principal> {
       if (instances.length > 0) return name;
     }
     const { services } = await withMaterializer(this.#acquireCatalog(reader), readCurrent);
-    const lowerCase = name.toLowerCase();
-    const registered = namesByLowerCase(services).get(lowerCase) ?? [];
-    return [...registered, name, lowerCase].find(mayRead) ?? name;
+    const lowerCaseName = name.toLowerCase();
+    const registeredSpellings = namesByLowerCase(services).get(lowerCaseName) ?? [];
+    return [...registeredSpellings, name, lowerCaseName].find(mayRead) ?? name;
   }
 
   /**
@@ -209,28 +209,31 @@ export class CatalogCache implements CatalogReader<Principal> {
 
   #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {
     const { access } = this.#context.service;
-    const byReader = this.#readableCache.get(allServices) ?? new Map<string, Services>();
-    this.#readableCache.set(allServices, byReader);
+    const servicesByReader = this.#readableCache.get(allServices) ?? new Map<string, Services>();
+    this.#readableCache.set(allServices, servicesByReader);
     const key = identities.join(' ');
-    const cached = byReader.get(key);
-    if (cached !== undefined) return cached;
+    const cachedServices = servicesByReader.get(key);
+    if (cachedServices !== undefined) return cachedServices;
     const isVisible = ({ service, id }: Instance) =>
       access.isVisibleByAcl(identities, qualifyPath(root, instancePath(service, id)));
     const services = new Map<string, readonly Instance[]>();
     for (const [name, instances] of allServices) {
       const path = qualifyPath(root, servicePath(name));
       if (access.checkAccess(identities, 'read', path) !== undefined) continue;
-      const visible = instances.filter(isVisible);
-      if (visible.length > 0)
-        services.set(name, visible.length < instances.length ? visible : instances);
+      const visibleInstances = instances.filter(isVisible);
+      if (visibleInstances.length > 0)
+        services.set(
+          name,
+          visibleInstances.length < instances.length ? visibleInstances : instances,
+        );
     }
     // Return the original map to clients that may read everything. Encoded responses are cached by
     // object reference, so these clients then share one encoding.
     const seesEverything = [...allServices].every(
       ([name, instances]) => services.get(name) === instances,
     );
-    byReader.set(key, seesEverything ? allServices : services);
-    return byReader.get(key)!;
+    servicesByReader.set(key, seesEverything ? allServices : services);
+    return servicesByReader.get(key)!;
   }
 
   /**

@@ -74,14 +74,14 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
       this.#cachedState.lastChangeRevision === lastChangeRevision
     )
       return this.#cachedState;
-    const since = (after: number) => this.#changesSince(after, lastChangeRevision);
+    const getChangesSince = (after: number) => this.#changesSince(after, lastChangeRevision);
     this.#cachedState = {
       instances,
       settings,
       revision,
       lastChangeRevision,
       clusterEpoch: this.#clusterEpoch,
-      since,
+      since: getChangesSince,
     };
     return this.#cachedState;
   }
@@ -96,7 +96,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
     this.#cachedState = undefined;
     this.#cachedRange = undefined;
     this.#changeRevision = this.#nodes.view.instances.reduce(
-      (latest, instance) => Math.max(latest, instance.revision),
+      (maxRevision, instance) => Math.max(maxRevision, instance.revision),
       Math.max(childrenRevision, service?.stat.modifyRevision ?? 1, 1),
     );
     this.#changes.clear();
@@ -162,10 +162,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   }
 
   getState(): CatalogState {
-    const [revision, changed] = [this.#revision, this.#changeRevision];
+    const [revision, changeRevision] = [this.#revision, this.#changeRevision];
     if (this.#cachedState?.revision === revision) return this.#cachedState;
     const services =
-      this.#cachedState?.lastChangeRevision === changed
+      this.#cachedState?.lastChangeRevision === changeRevision
         ? this.#cachedState.services
         : this.#sortedServices();
     const splits = new Map(this.#splits);
@@ -173,7 +173,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       services,
       splits,
       revision,
-      lastChangeRevision: changed,
+      lastChangeRevision: changeRevision,
       clusterEpoch: this.#clusterEpoch,
     };
     return this.#cachedState;
@@ -194,7 +194,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     // Derive the last-change revision from the data, so that it is equal on all members. Otherwise
     // a blocking query that alternates between members would never block.
     this.#changeRevision = instances.reduce(
-      (latest, instance) => Math.max(latest, instance.revision),
+      (maxRevision, instance) => Math.max(maxRevision, instance.revision),
       Math.max(childrenRevision, 1),
     );
   }

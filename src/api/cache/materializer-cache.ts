@@ -46,12 +46,12 @@ export class MaterializerCache {
     rulesVersion: object,
     create: () => Materializer<State>,
   ): MaterializerHandle<State> {
-    const cached = this.#entries.get(key);
+    const cachedEntry = this.#entries.get(key);
     if (
-      cached !== undefined &&
-      (cached.materializer.isClosed || cached.materializer.rulesVersion !== rulesVersion)
+      cachedEntry !== undefined &&
+      (cachedEntry.materializer.isClosed || cachedEntry.materializer.rulesVersion !== rulesVersion)
     )
-      this.#evict(cached);
+      this.#evict(cachedEntry);
     const entry = this.#entries.get(key) ?? {
       key,
       materializer: create(),

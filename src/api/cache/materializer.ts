@@ -248,23 +248,23 @@ export class Materializer<State = unknown> implements CallSink {
     previousBatches: readonly Instance[][],
     from = 0,
   ): void {
-    const end = from + CATALOG_CACHE_READ_BATCH_MAX;
+    const batchEnd = from + CATALOG_CACHE_READ_BATCH_MAX;
     const decodedBatches = [
       ...previousBatches,
-      decodeInstances(snapshot.instances.slice(from, end)),
+      decodeInstances(snapshot.instances.slice(from, batchEnd)),
     ];
-    if (end < snapshot.instances.length) {
+    if (batchEnd < snapshot.instances.length) {
       this.#deferredDeliveries ??= [];
       return this.#context.deps.defer(() =>
-        this.#runGuarded(() => this.#decodeSnapshot(snapshot, decodedBatches, end)),
+        this.#runGuarded(() => this.#decodeSnapshot(snapshot, decodedBatches, batchEnd)),
       );
     }
-    const deferred = this.#deferredDeliveries ?? [];
+    const deferredDeliveries = this.#deferredDeliveries ?? [];
     this.#deferredDeliveries = undefined;
     this.#view.replace({ ...snapshot, instances: decodedBatches.flat() });
     this.#hasSnapshot = true;
     this.#notifyListeners();
-    this.deliver(deferred);
+    this.deliver(deferredDeliveries);
   }
 
   /**

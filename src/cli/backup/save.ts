@@ -33,43 +33,45 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
       'a backup is binary, and would garble the terminal',
       'specify a file, or redirect the output',
     );
-  const interrupted = new AbortController();
+  const interruptController = new AbortController();
   // Handle signals only if there is a partial file to remove. Otherwise use the default handling,
   // because a pipe that is not being read would block forever. Devices and pipes are written
   // directly; a path that does not exist yet becomes a file.
   const fileStat = await stat(file).catch(() => undefined);
   const hasNothingToRemove = isStdout || fileStat?.isFile() === false;
-  const release = onSignals(hasNothingToRemove ? [] : terminationSignals(), () => {
-    release();
-    interrupted.abort();
+  const removeSignalHandlers = onSignals(hasNothingToRemove ? [] : terminationSignals(), () => {
+    removeSignalHandlers();
+    interruptController.abort();
   });
-  const heads: BackupHeader[] = [];
-  const blocks = captureHead(fetchBackup(endpoints, interrupted.signal), heads);
+  const backupHeaders: BackupHeader[] = [];
+  const blocks = captureHead(fetchBackup(endpoints, interruptController.signal), backupHeaders);
   const progress = new ProgressLine();
   try {
     const bytes = await (isStdout
       ? writeToStdout(blocks)
-      : writeBackup(file, blocks, (written) => progress.show(written)));
+      : writeBackup(file, blocks, (bytesWritten) => progress.show(bytesWritten)));
     progress.end();
-    const [{ cluster, meta }] = heads as [BackupHeader];
+    const [{ cluster, meta }] = backupHeaders as [BackupHeader];
     const summary = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
     if (isStdout) note(`saved ${summary}`);
     else printLine(`saved ${summary}, to ${file}`);
   } catch (error) {
     progress.end();
-    if (interrupted.signal.aborted) throw new Exit(EXIT.interrupted);
-    throw heads.length > 0 ? toInterruptedError(error) : await toStartError(error, endpoints);
+    if (interruptController.signal.aborted) throw new Exit(EXIT.interrupted);
+    throw backupHeaders.length > 0
+      ? toInterruptedError(error)
+      : await toStartError(error, endpoints);
   } finally {
-    release();
+    removeSignalHandlers();
   }
 }
 
 async function* captureHead(
   blocks: AsyncIterable<Uint8Array>,
-  heads: BackupHeader[],
+  backupHeaders: BackupHeader[],
 ): AsyncGenerator<Uint8Array> {
   for await (const block of blocks) {
-    if (heads.length === 0) heads.push(decodeBackupHeader(block)!);
+    if (backupHeaders.length === 0) backupHeaders.push(decodeBackupHeader(block)!);
     yield block;
   }
 }

@@ -436,10 +436,10 @@ async function findUnknownRoleError(
   const rules = await client.admin.access.rules().catch(() => undefined);
   if (rules === undefined) return undefined;
   const customRoles = rules.filter(({ kind }) => kind === 'role').map(({ name }) => name);
-  const known = new Set([...Object.keys(BUILT_IN_ROLES), ...customRoles]);
-  const unknown = roles.find((role) => !known.has(role) && !isServiceRole(role));
-  if (unknown === undefined) return undefined;
-  const message = `unknown role ${unknown}${formatDidYouMean(findSimilarNames(unknown, known))}`;
+  const knownRoles = new Set([...Object.keys(BUILT_IN_ROLES), ...customRoles]);
+  const unknownRole = roles.find((role) => !knownRoles.has(role) && !isServiceRole(role));
+  if (unknownRole === undefined) return undefined;
+  const message = `unknown role ${unknownRole}${formatDidYouMean(findSimilarNames(unknownRole, knownRoles))}`;
   const hint = 'see `rollcall access list`, or create it with `rollcall access role`';
   return new Exit(EXIT.usage, message, hint);
 }
@@ -578,8 +578,9 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   const overlapMs = isInUse && options.leaked !== true ? ROTATION_OVERLAP_MS : undefined;
   if (isInUse) await previewDeregistrations(client, { kind: 'token', name, roles });
   const changeOptions = toChangeOptions({ ...options, reason });
-  const create = () => access.createToken(name, { roles, ttlMs, overlapMs }, changeOptions);
-  const token = await withUnknownRoleHint(client, roles, create);
+  const sendCreateRequest = () =>
+    access.createToken(name, { roles, ttlMs, overlapMs }, changeOptions);
+  const token = await withUnknownRoleHint(client, roles, sendCreateRequest);
   printLine(token);
   const expiry =
     ttlMs === undefined ? 'does not expire' : `expires ${toIsoTime(Date.now() + ttlMs)}`;

@@ -138,8 +138,8 @@ function pickHealthy(view: Discovery): Instance {
   const instance = view.pick();
   if (isHealthy(instance)) return instance;
   const { service, instances, settings } = view;
-  const healthy = route(instances, parseSplit(settings)).endpoints.filter(isHealthy);
-  if (healthy.length > 0) return healthy[randomInt(healthy.length)]!;
+  const healthyInstances = route(instances, parseSplit(settings)).endpoints.filter(isHealthy);
+  if (healthyInstances.length > 0) return healthyInstances[randomInt(healthyInstances.length)]!;
   throw new RollcallError(
     'NO_INSTANCE',
     `${service}: no healthy instance; only suspect instances receive traffic`,

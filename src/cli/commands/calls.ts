@@ -59,12 +59,12 @@ export function addCalls(program: Command): void {
       const minutes = Math.max(1, Math.ceil(since / MINUTE_MS));
       const calls = await client.calls(service, { minutes });
       warnIfIncomplete(calls);
-      const row = (stats: object): object => stats;
+      const toJsonRow = (stats: object): object => stats;
       if (service === undefined)
-        return printRows(calls.services, output, { row, columns: SERVICE_COLUMNS });
+        return printRows(calls.services, output, { row: toJsonRow, columns: SERVICE_COLUMNS });
       warnAboutDeniedReports(service, calls);
       if (calls.services.length === 0) await warnIfUnknownService(client, service);
-      await printRows(calls.instances, output, { row, columns: INSTANCE_COLUMNS });
+      await printRows(calls.instances, output, { row: toJsonRow, columns: INSTANCE_COLUMNS });
       if (isDataFormat(output)) return;
       for (const serviceTotals of calls.services) note(describeServiceTotals(serviceTotals));
       if (calls.split !== '') note(describeSplit(calls.reports));
@@ -78,9 +78,9 @@ export function addCalls(program: Command): void {
 
 export function warnAboutDeniedReports(service: string, { deniedReports }: Calls): void {
   if (deniedReports === 0) return;
-  const ignored = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
+  const ignoredReportsText = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
   note(
-    `${ignored}: the callers lack the permission "report ${service}". Grant it to trusted callers; the members log their identities (access.denied)`,
+    `${ignoredReportsText}: the callers lack the permission "report ${service}". Grant it to trusted callers; the members log their identities (access.denied)`,
   );
 }
 

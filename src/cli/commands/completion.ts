@@ -249,18 +249,18 @@ interface ParsedWords {
  * `words` are the arguments after the program name; the last one is being typed and may be empty.
  */
 export function resolveCompletion(program: Command, words: readonly string[]): Completion {
-  const parsed = parseWords(program, words.slice(0, -1));
+  const parsedWords = parseWords(program, words.slice(0, -1));
   const word = words.at(-1) ?? '';
-  const base = { word, prefix: '', candidates: [], endpoints: parsed.endpoints };
-  if (parsed.isAfterDoubleDash) return { ...base, useShellDefault: true };
-  if (parsed.option !== undefined)
-    return { ...base, ...completeOptionValue(parsed.option, parsed) };
-  if (!word.startsWith('-')) return { ...base, ...completeOperand(parsed) };
+  const baseCompletion = { word, prefix: '', candidates: [], endpoints: parsedWords.endpoints };
+  if (parsedWords.isAfterDoubleDash) return { ...baseCompletion, useShellDefault: true };
+  if (parsedWords.option !== undefined)
+    return { ...baseCompletion, ...completeOptionValue(parsedWords.option, parsedWords) };
+  if (!word.startsWith('-')) return { ...baseCompletion, ...completeOperand(parsedWords) };
   const [, flag, value] = /^(--[^=]+)=(.*)$/s.exec(word) ?? [];
-  if (flag === undefined) return { ...base, candidates: listFlags(parsed.command) };
-  const option = findOption(parsed.command, flag);
-  const suggestions = option === undefined ? {} : completeOptionValue(option, parsed);
-  return { ...base, ...suggestions, word: value!, prefix: `${flag}=` };
+  if (flag === undefined) return { ...baseCompletion, candidates: listFlags(parsedWords.command) };
+  const option = findOption(parsedWords.command, flag);
+  const suggestions = option === undefined ? {} : completeOptionValue(option, parsedWords);
+  return { ...baseCompletion, ...suggestions, word: value!, prefix: `${flag}=` };
 }
 
 function parseWords(program: Command, words: readonly string[]): ParsedWords {
@@ -279,25 +279,32 @@ function parseWords(program: Command, words: readonly string[]): ParsedWords {
     option = undefined;
     if (word.startsWith('-') && word.length > 1) {
       const [flag, value] = word.split('=', 2);
-      const found = findOption(command, flag!);
-      if (found?.attributeName() === 'endpoints' && value !== undefined) endpoints = value;
-      if (value === undefined && (found?.required || found?.optional)) option = found;
+      const matchedOption = findOption(command, flag!);
+      if (matchedOption?.attributeName() === 'endpoints' && value !== undefined) endpoints = value;
+      if (value === undefined && (matchedOption?.required || matchedOption?.optional))
+        option = matchedOption;
       continue;
     }
-    const child =
+    const matchedSubcommand =
       positionals.length === 0
         ? command.commands.find((subcommand) => subcommand.name() === word)
         : undefined;
-    if (child === undefined) positionals.push(word);
-    else [command, positionals] = [child, []];
+    if (matchedSubcommand === undefined) positionals.push(word);
+    else [command, positionals] = [matchedSubcommand, []];
   }
   return { command, positionals, option, endpoints, isAfterDoubleDash: false };
 }
 
 function findOption(command: Command, flag: string): Option | undefined {
-  for (let current: Command | null = command; current !== null; current = current.parent) {
-    const found = getOptions(current).find(({ long, short }) => flag === long || flag === short);
-    if (found !== undefined) return found;
+  for (
+    let currentCommand: Command | null = command;
+    currentCommand !== null;
+    currentCommand = currentCommand.parent
+  ) {
+    const option = getOptions(currentCommand).find(
+      ({ long, short }) => flag === long || flag === short,
+    );
+    if (option !== undefined) return option;
   }
   return undefined;
 }
@@ -315,9 +322,9 @@ function completeOptionValue(option: Option, { positionals }: ParsedWords): Sugg
     const policies = Object.entries(POLICY_DESCRIPTIONS);
     return { candidates: policies.map(([value, description]) => ({ value, description })) };
   }
-  const live = LIVE_OPTIONS[name];
-  if (live === undefined) return { useShellDefault: true };
-  return { live, service: positionals[0] };
+  const nameKind = LIVE_OPTIONS[name];
+  if (nameKind === undefined) return { useShellDefault: true };
+  return { live: nameKind, service: positionals[0] };
 }
 
 function completeOperand({ command, positionals }: ParsedWords): Suggestions {
@@ -335,14 +342,14 @@ function completeOperand({ command, positionals }: ParsedWords): Suggestions {
   if (argument.argChoices !== undefined) {
     return { candidates: argument.argChoices.map((value) => ({ value, description: '' })) };
   }
-  const live = LIVE_ARGUMENTS[argument.name()];
-  if (live === undefined) return { useShellDefault: true };
-  return live === 'revisions' ? { live, path: positionals[0] } : { live };
+  const nameKind = LIVE_ARGUMENTS[argument.name()];
+  if (nameKind === undefined) return { useShellDefault: true };
+  return nameKind === 'revisions' ? { live: nameKind, path: positionals[0] } : { live: nameKind };
 }
 
 function argumentAt({ registeredArguments }: Command, index: number): Argument | undefined {
-  const last = registeredArguments.at(-1);
-  return registeredArguments[index] ?? (last?.variadic ? last : undefined);
+  const lastArgument = registeredArguments.at(-1);
+  return registeredArguments[index] ?? (lastArgument?.variadic ? lastArgument : undefined);
 }
 
 /** Returns the long names of the command's own options and of the global options. */
@@ -382,8 +389,8 @@ export async function lookUpLiveNames(
 }
 
 async function listServiceNames(client: Client): Promise<Candidate[]> {
-  const found = await client.services();
-  return found.map(({ service, instances }) => ({
+  const services = await client.services();
+  return services.map(({ service, instances }) => ({
     value: service,
     description: count(instances, 'instance'),
   }));
@@ -393,16 +400,16 @@ async function listServiceNames(client: Client): Promise<Candidate[]> {
 async function listInstanceNames(client: Client, { word }: Completion): Promise<Candidate[]> {
   const slash = word.indexOf('/');
   if (slash < 0) {
-    const found = await listServiceNames(client);
-    return found.map(({ value, description }) => ({ value: `${value}/`, description }));
+    const serviceCandidates = await listServiceNames(client);
+    return serviceCandidates.map(({ value, description }) => ({ value: `${value}/`, description }));
   }
   const service = word.slice(0, slash);
-  const [ids, departed] = await Promise.all([
+  const [ids, departedIds] = await Promise.all([
     listInstanceIds(client, service),
     listDepartedIds(client, service),
   ]);
   const registeredIds = new Set(ids.map(({ value }) => value));
-  return [...ids, ...departed.filter(({ value }) => !registeredIds.has(value))].map(
+  return [...ids, ...departedIds.filter(({ value }) => !registeredIds.has(value))].map(
     ({ value, description }) => ({
       value: `${service}/${value}`,
       description,
@@ -411,8 +418,8 @@ async function listInstanceNames(client: Client, { word }: Completion): Promise<
 }
 
 async function listInstanceIds(client: Client, service: string): Promise<Candidate[]> {
-  const { instances: found } = await client.instances(service);
-  return found.map((instance) => ({
+  const { instances: registeredInstances } = await client.instances(service);
+  return registeredInstances.map((instance) => ({
     value: instance.id,
     description: `${formatAddress(instance)} ${instance.state}`,
   }));
@@ -429,8 +436,8 @@ async function listDepartedIds(client: Client, service: string): Promise<Candida
 }
 
 async function listSessionIds(client: Client): Promise<Candidate[]> {
-  const found = await takeFirst(client.admin.sessions(), COMPLETIONS_MAX);
-  return found.map(({ id, label }) => ({ value: describeSession(id), description: label }));
+  const sessions = await takeFirst(client.admin.sessions(), COMPLETIONS_MAX);
+  return sessions.map(({ id, label }) => ({ value: describeSession(id), description: label }));
 }
 
 /**
@@ -442,9 +449,12 @@ async function listChildPaths(client: Client, { word }: Completion): Promise<Can
     word.endsWith('/') && word !== ROOT ? word.slice(0, -1) : parentOfPartialPath(word);
   const namePrefix = word.slice(word.lastIndexOf('/') + 1);
   // Children are listed in sorted order, so skip those that sort before the typed prefix.
-  const after = namePrefix === '' ? undefined : namePrefix.slice(0, -1);
+  const startAfterName = namePrefix === '' ? undefined : namePrefix.slice(0, -1);
   const limit = 2 * COMPLETIONS_MAX;
-  const { nodes } = await client.list(parent, after === '' ? { limit } : { after, limit });
+  const { nodes } = await client.list(
+    parent,
+    startAfterName === '' ? { limit } : { after: startAfterName, limit },
+  );
   return nodes.flatMap(({ path, stat }) => {
     const node = { value: path, description: stat.kind };
     if (stat.childCount === 0) return [node];
@@ -475,6 +485,6 @@ function parentOfPartialPath(word: string): string {
 /** Completes the last entry of a comma-separated list of member addresses. */
 async function listMemberAddresses(client: Client, { word }: Completion): Promise<Candidate[]> {
   const listPrefix = word.slice(0, word.lastIndexOf(',') + 1);
-  const found = await client.members();
-  return found.map(({ address, name }) => ({ value: listPrefix + address, description: name }));
+  const members = await client.members();
+  return members.map(({ address, name }) => ({ value: listPrefix + address, description: name }));
 }

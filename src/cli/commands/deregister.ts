@@ -118,9 +118,9 @@ async function deregisterSuspects(
   const { reason, dryRun } = options;
   if (dryRun) printText(`${count(names.length, 'suspect')} of ${service} would be deregistered`);
   else {
-    const dropped = await client.admin.dropSuspects(service, { reason });
-    const suspects = count(dropped.instances, 'suspect');
-    printText(`${suspects} of ${service} deregistered, revision ${dropped.revision}`);
+    const dropResult = await client.admin.dropSuspects(service, { reason });
+    const suspects = count(dropResult.instances, 'suspect');
+    printText(`${suspects} of ${service} deregistered, revision ${dropResult.revision}`);
   }
   for (const impact of impacts) printText(describeImpact(impact));
 }
@@ -233,8 +233,10 @@ export function addUndrain(program: Command): void {
 
 async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {
   const overrides = await client.admin.overrides();
-  const found = overrides.find(({ service, id }) => service === name.service && id === name.id);
-  if (found !== undefined) return found;
+  const activeOverride = overrides.find(
+    ({ service, id }) => service === name.service && id === name.id,
+  );
+  if (activeOverride !== undefined) return activeOverride;
   const instanceName = describeInstanceName(name);
   const suggestion = formatDidYouMean(
     findSimilarNames(instanceName, overrides.map(describeInstanceName)),

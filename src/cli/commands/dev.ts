@@ -107,7 +107,7 @@ export function addDev(program: Command): void {
 
 async function runDev(flags: DevFlags): Promise<void> {
   if (flags.dataDir !== undefined) checkExistingMembers(flags.dataDir, flags.members);
-  const stop = createStopController(flags.for).signal;
+  const stopSignal = createStopController(flags.for).signal;
   const options = {
     ...flags,
     data: flags.dataDir,
@@ -116,11 +116,11 @@ async function runDev(flags: DevFlags): Promise<void> {
     onLog: (line: string) => note(process.stderr.isTTY ? formatPlainLogLine(line) : line),
   };
   printLine(`Rollcall dev: ${count(flags.members, 'member')}. ${describeDataDir(flags.dataDir)}`);
-  await withLocalCluster(options, stop, async (run) => {
-    printLine(formatReadyLine(run));
-    printLine(formatUiLine(run));
-    for (const line of formatCompatLines(run)) printLine(line);
-    await waitForAbort(run.signal);
+  await withLocalCluster(options, stopSignal, async (localCluster) => {
+    printLine(formatReadyLine(localCluster));
+    printLine(formatUiLine(localCluster));
+    for (const line of formatCompatLines(localCluster)) printLine(line);
+    await waitForAbort(localCluster.signal);
   });
 }
 

@@ -57,12 +57,12 @@ export function addEvents(program: Command): void {
     .duration('--since <duration>', 'how far to look back', DEFAULT_SINCE_MS)
     .output('wide')
     .quickAction(async (client, { output, since }: Flags) => {
-      const recent = await readRecentEvents(client, Date.now() - since);
-      await printRows(recent.events, output, {
+      const recentEvents = await readRecentEvents(client, Date.now() - since);
+      await printRows(recentEvents.events, output, {
         row: toEventJson,
         columns: eventColumns(Date.now()),
       });
-      warnIfIncomplete(recent);
+      warnIfIncomplete(recentEvents);
     })
     .examples([
       ['', 'the same as `rollcall events`'],

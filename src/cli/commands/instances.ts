@@ -51,9 +51,9 @@ const LISTING: Listing<Instance> = {
  */
 function effectiveTrafficPercent(split: Split, instances: readonly Instance[]): number {
   const { endpoints, sides } = route(instances, split);
-  const [first] = endpoints;
-  if (sides !== undefined || first === undefined) return split.weight;
-  return isNewVersion(first, split) ? 100 : 0;
+  const [firstEndpoint] = endpoints;
+  if (sides !== undefined || firstEndpoint === undefined) return split.weight;
+  return isNewVersion(firstEndpoint, split) ? 100 : 0;
 }
 
 /**
@@ -62,15 +62,19 @@ function effectiveTrafficPercent(split: Split, instances: readonly Instance[]): 
  */
 export function withSplitColumn(split: Split, instances: readonly Instance[]): Listing<Instance> {
   const weight = effectiveTrafficPercent(split, instances);
-  const value = (row: Instance): string =>
+  const formatTrafficShare = (row: Instance): string =>
     isNewVersion(row, split)
       ? `${formatVersionTag(split)}: ${weight} %`
       : `all others: ${Number((100 - weight).toFixed(2))} %`;
-  const row = (instance: Instance) => ({
+  const toJsonRow = (instance: Instance) => ({
     ...toInstanceJson(instance),
     side: isNewVersion(instance, split) ? 'new' : 'old',
   });
-  return { ...LISTING, row, columns: [...COLUMNS, { title: 'USERS', value }] };
+  return {
+    ...LISTING,
+    row: toJsonRow,
+    columns: [...COLUMNS, { title: 'USERS', value: formatTrafficShare }],
+  };
 }
 
 export function addInstances(program: Command): void {
@@ -104,9 +108,9 @@ export async function listInstances(
     output,
     split === undefined ? LISTING : withSplitColumn(split, instances),
   );
-  const unserved = suspects.filter(({ served }) => !served);
-  if (unserved.length === 0) return;
-  const whyCommand = `rollcall why ${service}/${unserved[0]!.instance.id}`;
-  const summary = `${count(unserved.length, 'suspect')} tracked but not served`;
+  const unservedSuspects = suspects.filter(({ served }) => !served);
+  if (unservedSuspects.length === 0) return;
+  const whyCommand = `rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;
+  const summary = `${count(unservedSuspects.length, 'suspect')} tracked but not served`;
   note(printable(`${service}: ${summary}; see \`${whyCommand}\``));
 }

@@ -132,12 +132,12 @@ async function runLock(command: Command, request: LockCommandRequest): Promise<v
  * named "3" and run NAME as the command.
  */
 export function rejectNumericLockName({ path, flags }: Pick<LockRequest, 'path' | 'flags'>): void {
-  const [, number] = /^\/locks\/(\d+)$/.exec(path) ?? [];
-  if (number === undefined || flags.nonblock !== true) return;
+  const [, numericName] = /^\/locks\/(\d+)$/.exec(path) ?? [];
+  if (numericName === undefined || flags.nonblock !== true) return;
   throw new Exit(
     EXIT.usage,
-    `-n ${number}: -n takes no value and means "fail immediately if the lock is held"`,
-    `for ${number} concurrent holders use --limit ${number} NAME; for a lock named ${number} use /locks/${number}`,
+    `-n ${numericName}: -n takes no value and means "fail immediately if the lock is held"`,
+    `for ${numericName} concurrent holders use --limit ${numericName} NAME; for a lock named ${numericName} use /locks/${numericName}`,
   );
 }
 
@@ -245,28 +245,31 @@ export async function acquire(
   client: Client,
   { path, flags }: LockRequest,
 ): Promise<HeldLock | Permit> {
-  const interrupt = new AbortController();
-  const removeSignalHandlers = onSignals(terminationSignals(), (signal) => interrupt.abort(signal));
-  const noQuorum = new AbortController();
-  const finished = new AbortController();
+  const interruptController = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), (signal) =>
+    interruptController.abort(signal),
+  );
+  const noQuorumController = new AbortController();
+  const doneController = new AbortController();
   let wasHeld = flags.nonblock === true;
   let lookupStartedAtMs = Number.POSITIVE_INFINITY;
   const noticeTimer = setTimeout(async () => {
     lookupStartedAtMs = performance.now();
-    if (flags.nonblock) return abortIfNoQuorum(client, noQuorum, finished.signal);
-    const isHeld = await reportLockHolder(client, path, finished.signal);
+    if (flags.nonblock) return abortIfNoQuorum(client, noQuorumController, doneController.signal);
+    const isHeld = await reportLockHolder(client, path, doneController.signal);
     if (isHeld !== undefined) lookupStartedAtMs = Number.POSITIVE_INFINITY;
     if (isHeld === true) wasHeld = true;
   }, WAIT_NOTICE_DELAY_MS);
   try {
     const timeoutMs = flags.nonblock ? 0 : flags.timeout;
-    const signal = AbortSignal.any([interrupt.signal, noQuorum.signal]);
+    const signal = AbortSignal.any([interruptController.signal, noQuorumController.signal]);
     const { limit } = flags;
     const lock = limit === undefined ? client.lock(path) : client.semaphore(path, { limit });
     return await lock.acquire({ timeoutMs, signal });
   } catch (error) {
-    if (interrupt.signal.aborted) throw new Exit(EXIT.interrupted, '', '', interrupt.signal.reason);
-    if (noQuorum.signal.aborted) throw noQuorum.signal.reason;
+    if (interruptController.signal.aborted)
+      throw new Exit(EXIT.interrupted, '', '', interruptController.signal.reason);
+    if (noQuorumController.signal.aborted) throw noQuorumController.signal.reason;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
     // Report a lock conflict only if the lock is known to be held, because a false conflict could
     // make every machine skip its cron job. So look up the holder, within the time that an earlier
@@ -285,7 +288,7 @@ export async function acquire(
     );
   } finally {
     clearTimeout(noticeTimer);
-    finished.abort();
+    doneController.abort();
     removeSignalHandlers();
   }
 }
@@ -296,15 +299,15 @@ export async function acquire(
  */
 async function abortIfNoQuorum(
   client: Client,
-  noQuorum: AbortController,
-  finished: AbortSignal,
+  noQuorumController: AbortController,
+  doneSignal: AbortSignal,
 ): Promise<void> {
   const firstError = await findQuorumError(client);
   const recheck = async (): Promise<void> => {
-    if (finished.aborted) return;
+    if (doneSignal.aborted) return;
     const confirmedError = firstError && (await findQuorumError(client));
-    if (confirmedError === undefined) await abortIfNoQuorum(client, noQuorum, finished);
-    else noQuorum.abort(confirmedError);
+    if (confirmedError === undefined) await abortIfNoQuorum(client, noQuorumController, doneSignal);
+    else noQuorumController.abort(confirmedError);
   };
   setTimeout(recheck, ELECTION_MS).unref();
 }
@@ -316,15 +319,15 @@ async function abortIfNoQuorum(
 async function reportLockHolder(
   client: Client,
   path: string,
-  finished: AbortSignal,
+  doneSignal: AbortSignal,
 ): Promise<boolean | undefined> {
   const report = (reason: string) => note(printable(`rollcall: waiting for ${path}, ${reason}`));
   try {
-    const holder = await getLockHolder(client, path, { signal: finished });
+    const holder = await getLockHolder(client, path, { signal: doneSignal });
     if (holder !== undefined) report(`held by ${holder}`);
     return holder !== undefined;
   } catch {
-    if (!finished.aborted) report('but the cluster is not responding');
+    if (!doneSignal.aborted) report('but the cluster is not responding');
     return undefined;
   }
 }
@@ -361,8 +364,8 @@ const FORCED_RELEASE_GRACE_MS = 1_000;
  * killed when `lockSignal` aborts because ownership is no longer certain.
  */
 function monitorLock(client: Client, lockSignal: AbortSignal) {
-  const terminate = new AbortController();
-  const kill = new AbortController();
+  const terminateController = new AbortController();
+  const killController = new AbortController();
   let killTimer: NodeJS.Timeout | undefined;
   const pollTimer = setInterval(() => {
     const { sessions } = client.describe();
@@ -370,20 +373,20 @@ function monitorLock(client: Client, lockSignal: AbortSignal) {
     // past the timeout, the lock is lost at the same moment, and the command gets no time to clean
     // up.
     if (sessions.some(({ ageMs, timeoutMs }) => ageMs > timeoutMs * SESSION_AT_RISK_FRACTION))
-      terminate.abort();
+      terminateController.abort();
   }, SESSION_POLL_MS);
   const onLockLost = (): void => {
-    const wasTerminated = terminate.signal.aborted;
-    terminate.abort();
-    if (wasTerminated) kill.abort();
-    else killTimer = setTimeout(() => kill.abort(), FORCED_RELEASE_GRACE_MS);
+    const wasTerminated = terminateController.signal.aborted;
+    terminateController.abort();
+    if (wasTerminated) killController.abort();
+    else killTimer = setTimeout(() => killController.abort(), FORCED_RELEASE_GRACE_MS);
   };
   lockSignal.addEventListener('abort', onLockLost, { once: true });
   return {
     /** Aborted when COMMAND should terminate gracefully. */
-    end: terminate.signal,
+    end: terminateController.signal,
     /** Aborted when COMMAND must be killed. */
-    kill: kill.signal,
+    kill: killController.signal,
     [Symbol.dispose]: () => {
       clearInterval(pollTimer);
       clearTimeout(killTimer);
@@ -407,12 +410,12 @@ export async function findDeniedIdentity(
 ): Promise<string | undefined> {
   if (!isRollcallError(error, 'DENIED')) return undefined;
   // Probe a path that does not exist: it has no ACL, so only role grants affect the decision.
-  const probe = childPath(grantPath(path), 'lock-');
+  const probePath = childPath(grantPath(path), 'lock-');
   const explain = (verb: 'read' | 'write') =>
-    client.admin.access.explain({ verb, path: probe }, { timeoutMs: STATUS_MS_MAX });
+    client.admin.access.explain({ verb, path: probePath }, { timeoutMs: STATUS_MS_MAX });
   const decisions = await Promise.all([explain('read'), explain('write')]).catch(() => []);
-  const denied = decisions.find(({ isAllowed, mode }) => !isAllowed && mode === 'enforce');
-  return denied && (denied.identities.at(-1) ?? ANONYMOUS_IDENTITY);
+  const denial = decisions.find(({ isAllowed, mode }) => !isAllowed && mode === 'enforce');
+  return denial && (denial.identities.at(-1) ?? ANONYMOUS_IDENTITY);
 }
 
 /**
@@ -430,10 +433,14 @@ export function toLockFailure(error: unknown, path: string, identity?: string): 
   if (exitCode !== EXIT.failure) return error;
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
     return new Exit(EXIT.notRun, message, hint);
-  const fix = UNAUTHENTICATED_IDENTITY.test(identity)
+  const accessHint = UNAUTHENTICATED_IDENTITY.test(identity)
     ? CAUSES.noCredentials.hint
     : formatGrantHint(identity, path);
-  return new Exit(EXIT.notRun, `permission denied: ${identity} may not hold the lock ${path}`, fix);
+  return new Exit(
+    EXIT.notRun,
+    `permission denied: ${identity} may not hold the lock ${path}`,
+    accessHint,
+  );
 }
 
 /**

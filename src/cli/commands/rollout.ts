@@ -93,9 +93,9 @@ export function addRollout(program: Command): void {
     .clientAction(async (client, service: string, flags: VerifyFlags) => {
       const verify = createVerifier(service, flags);
       const resume = (rollout: Rollout): Rollout => {
-        const running = transitionTo('running')(rollout);
+        const runningRollout = transitionTo('running')(rollout);
         checkVerifyFlag(service, rollout, verify !== undefined);
-        return running;
+        return runningRollout;
       };
       await updateRollout(client, service, resume, 'rollout resumed');
       await runRollout(client, service, { waitForLock: false, verify });
@@ -135,7 +135,11 @@ interface StartFlags extends VerifyFlags {
 
 function addStart(group: Command): void {
   const { latencyRatio, latencyIncreaseMs, clientErrorPoints } = DEFAULT_LIMITS;
-  const start = addServiceSubcommand(group, 'start', 'start a rollout and drive it to completion')
+  const startCommand = addServiceSubcommand(
+    group,
+    'start',
+    'start a rollout and drive it to completion',
+  )
     .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
     .addOption(
       new Option('--steps <percents>', 'percentage of users on the new version at each step')
@@ -163,7 +167,7 @@ function addStart(group: Command): void {
       createLimitParser(0, 100),
       clientErrorPoints,
     );
-  addVerifyOptions(start)
+  addVerifyOptions(startCommand)
     .clientAction(runStart)
     .examples([
       ['web version=8', '1, 5, 25 and 100% of users, over at least 40 minutes'],

@@ -103,11 +103,11 @@ export function addMemberFlags(command: Command): Command {
 
 /** `rollcall config`: validates a member's configuration without starting the member. */
 export function addConfig(program: Command): void {
-  const config = program.child('config', 'check the configuration of a member');
-  const check = config
+  const configCommand = program.child('config', 'check the configuration of a member');
+  const checkCommand = configCommand
     .child('check', 'show the settings that `serve` would use, and the source of each')
     .argument('[file]', 'configuration file, same as --config');
-  addMemberFlags(check)
+  addMemberFlags(checkCommand)
     .output()
     .action(async (file: string | undefined, flags: ServeFlags & { readonly output: Output }) =>
       (await import('../member/check-config.js')).checkConfig(
@@ -115,9 +115,9 @@ export function addConfig(program: Command): void {
         flags.output,
       ),
     );
-  check.examples([
+  checkCommand.examples([
     ['r1.yaml', 'show every value with its source, or every error'],
     ['r1.yaml -o json', 'for scripts; fails if the member would not start'],
   ]);
-  config.examples([['check r1.yaml', 'validate the file before running `rollcall serve`']]);
+  configCommand.examples([['check r1.yaml', 'validate the file before running `rollcall serve`']]);
 }

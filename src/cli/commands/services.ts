@@ -187,17 +187,22 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
       'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --expect, --field or --unset',
     );
   }
-  const before = await client.admin.service(service);
-  if (!before.exists) await warnIfUnknownService(client, service);
-  if (options.dryRun) printDifference(before, applySettingsFlags(before.settings, options), true);
+  const currentService = await client.admin.service(service);
+  if (!currentService.exists) await warnIfUnknownService(client, service);
+  if (options.dryRun)
+    printDifference(currentService, applySettingsFlags(currentService.settings, options), true);
   else {
     const change = (settings: Settings): Settings => applySettingsFlags(settings, options);
-    const changed = await changeSettings(client, before, { ...options, change });
-    printDifference({ ...before, settings: changed.before }, changed.after, false);
+    const changeResult = await changeSettings(client, currentService, { ...options, change });
+    printDifference(
+      { ...currentService, settings: changeResult.before },
+      changeResult.after,
+      false,
+    );
   }
   if (options.expect) warnIfNamespaceUnmonitored();
   const undoCommand =
-    before.exists || options.dryRun ? undefined : formatUndoCommand(service, options);
+    currentService.exists || options.dryRun ? undefined : formatUndoCommand(service, options);
   if (undoCommand !== undefined)
     note(printable(`if the service name was a typo, undo this with: ${undoCommand}`));
 }
@@ -216,17 +221,21 @@ function warnIfNamespaceUnmonitored(): void {
 
 type NewSettings = ReturnType<typeof applySettingsFlags> & Partial<api.ServiceSettingsView>;
 
-function printDifference(before: api.ServiceDetails, after: NewSettings, isDryRun: boolean): void {
-  const { service, settings, subscribers } = before;
-  const lines = describeDifference(settings, after);
+function printDifference(
+  currentService: api.ServiceDetails,
+  newSettings: NewSettings,
+  isDryRun: boolean,
+): void {
+  const { service, settings, subscribers } = currentService;
+  const lines = describeDifference(settings, newSettings);
   for (const line of lines) printText(line);
   const verb = isDryRun ? 'would be' : subscribers === 1 ? 'is' : 'are';
-  const notified = `${count(subscribers, 'subscriber')} ${verb} notified`;
-  const changes = lines.length === 0 ? 'nothing to change' : notified;
+  const notificationText = `${count(subscribers, 'subscriber')} ${verb} notified`;
+  const changes = lines.length === 0 ? 'nothing to change' : notificationText;
   const versionText =
     isDryRun || lines.length === 0
       ? `still version ${settings.version}`
-      : `version ${after.version}, revision ${after.revision}`;
+      : `version ${newSettings.version}, revision ${newSettings.revision}`;
   printLine(`${service}: ${changes}; ${versionText}`);
 }
 
@@ -243,8 +252,8 @@ function parseSuspectTimeout(text: string): number {
   throw new InvalidArgumentError(`Expected a duration up to ${max}.`);
 }
 
-function appendValue(text: string, previous: readonly string[] = []): string[] {
-  return [...previous, text];
+function appendValue(text: string, previousValues: readonly string[] = []): string[] {
+  return [...previousValues, text];
 }
 
 /**
@@ -330,12 +339,14 @@ function countByState(instances: readonly api.Instance[]): [string, number][] {
       state,
       instances.filter((instance) => getDisplayState(instance) === state).length,
     ])
-    .filter(([, number]) => number > 0);
+    .filter(([, instanceCount]) => instanceCount > 0);
 }
 
 /** Formats the instance count by state, for example "3: 2 UP, 1 DRAINING". */
 export function describeInstances(instances: readonly api.Instance[]): string {
-  const states = countByState(instances).map(([state, number]) => `${number} ${state}`);
+  const states = countByState(instances).map(
+    ([state, instanceCount]) => `${instanceCount} ${state}`,
+  );
   return states.length === 0 ? 'none' : `${instances.length}: ${states.join(', ')}`;
 }
 
@@ -344,13 +355,15 @@ export function describeInstances(instances: readonly api.Instance[]): string {
  * most recent one.
  */
 export function describeDepartures(departures: readonly api.DepartureView[], now: number): string {
-  const last = departures.at(-1);
-  if (last === undefined) return 'none recorded';
+  const lastDeparture = departures.at(-1);
+  if (lastDeparture === undefined) return 'none recorded';
   const counts = new Map<string, number>();
   for (const { reason } of departures) counts.set(reason, (counts.get(reason) ?? 0) + 1);
-  const reasons = [...counts].map(([reason, number]) => `${number} ${reason}`).join(', ');
-  const latest = `most recently ${last.id}, ${describeAge(last.time, now)} ago`;
-  return `${reasons}; ${latest}: see \`rollcall why ${printable(`${last.service}/${last.id}`)}\``;
+  const reasons = [...counts]
+    .map(([reason, departureCount]) => `${departureCount} ${reason}`)
+    .join(', ');
+  const latestText = `most recently ${lastDeparture.id}, ${describeAge(lastDeparture.time, now)} ago`;
+  return `${reasons}; ${latestText}: see \`rollcall why ${printable(`${lastDeparture.service}/${lastDeparture.id}`)}\``;
 }
 
 interface SettingsFlags {
@@ -367,16 +380,16 @@ interface SettingsFlags {
   readonly unset?: readonly string[];
 }
 
-export function applySettingsFlags(before: Settings, flags: SettingsFlags): Settings {
-  const fields = { ...before.fields, ...flags.field };
+export function applySettingsFlags(currentSettings: Settings, flags: SettingsFlags): Settings {
+  const fields = { ...currentSettings.fields, ...flags.field };
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
   if (flags.suspectTimeout !== undefined)
     fields[SUSPECT_TIMEOUT_FIELD] = String(flags.suspectTimeout);
   return {
-    policy: flags.policy ?? before.policy,
-    minimumHealthy: flags.minimumHealthy ?? before.minimumHealthy,
+    policy: flags.policy ?? currentSettings.policy,
+    minimumHealthy: flags.minimumHealthy ?? currentSettings.minimumHealthy,
     fields,
   };
 }
@@ -412,23 +425,31 @@ const describeExpected = (instances: number): string =>
   instances === 0 ? 'any number' : `${instances}`;
 
 /** Returns one line for each setting that differs. */
-export function describeDifference(before: Settings, after: Settings): string[] {
+export function describeDifference(oldSettings: Settings, newSettings: Settings): string[] {
   const lines = [
-    diffLine('policy', describePolicy(before.policy), describePolicy(after.policy)),
+    diffLine('policy', describePolicy(oldSettings.policy), describePolicy(newSettings.policy)),
     diffLine(
       'minimum healthy',
-      describeMinimum(before.minimumHealthy),
-      describeMinimum(after.minimumHealthy),
+      describeMinimum(oldSettings.minimumHealthy),
+      describeMinimum(newSettings.minimumHealthy),
     ),
-    diffLine('suspect timeout', describeSuspectTimeout(before), describeSuspectTimeout(after)),
-    diffLine('expected instances', formatExpected(before), formatExpected(after)),
+    diffLine(
+      'suspect timeout',
+      describeSuspectTimeout(oldSettings),
+      describeSuspectTimeout(newSettings),
+    ),
+    diffLine('expected instances', formatExpected(oldSettings), formatExpected(newSettings)),
   ];
-  const keys = new Set([...Object.keys(before.fields), ...Object.keys(after.fields)]);
+  const keys = new Set([...Object.keys(oldSettings.fields), ...Object.keys(newSettings.fields)]);
   keys.delete(EXPECTED_FIELD);
   keys.delete(SUSPECT_TIMEOUT_FIELD);
   for (const key of [...keys].sort()) {
     lines.push(
-      diffLine(`field ${key}`, quoteValue(before.fields[key]), quoteValue(after.fields[key])),
+      diffLine(
+        `field ${key}`,
+        quoteValue(oldSettings.fields[key]),
+        quoteValue(newSettings.fields[key]),
+      ),
     );
   }
   return lines.flat();
@@ -438,8 +459,8 @@ function formatExpected({ fields }: Settings): string {
   return describeExpected(getExpectedCount(fields));
 }
 
-function diffLine(name: string, before: string, after: string): string[] {
-  return before === after ? [] : [`${name}: ${before} -> ${after}`];
+function diffLine(name: string, oldValue: string, newValue: string): string[] {
+  return oldValue === newValue ? [] : [`${name}: ${oldValue} -> ${newValue}`];
 }
 
 function quoteValue(value: string | undefined): string {

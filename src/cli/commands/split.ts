@@ -68,38 +68,39 @@ async function runSplit(
   flags: SplitFlags,
 ): Promise<void> {
   const requestedChange = parseSplitChange(version, flags);
-  const next = requestedChange && withConfirmation(requestedChange, flags);
+  const splitUpdate = requestedChange && withConfirmation(requestedChange, flags);
   const serviceState = await readServiceSnapshot(client, service);
   let settings: Settings = serviceState.settings;
-  if (next !== undefined)
+  if (splitUpdate !== undefined)
     settings = flags.dryRun
-      ? applySplitUpdate(serviceState, settings, next)
-      : await changeSplit(client, serviceState, { next, reason: flags.reason });
+      ? applySplitUpdate(serviceState, settings, splitUpdate)
+      : await changeSplit(client, serviceState, { next: splitUpdate, reason: flags.reason });
   const split = parseSplit(settings);
   // Recompute the instance list after a change, because the split determines which suspects
   // (timed-out instances) receive traffic.
   const { minimumHealthy } = settings;
-  const instances = next
+  const instances = splitUpdate
     ? getInstancesUnderPolicy(serviceState, { split, minimumHealthy })
     : serviceState.instances;
-  const after = { ...serviceState, instances };
-  if (isDataFormat(flags.output)) return printObject(toSplitJson(after, split), flags.output);
+  const updatedSnapshot = { ...serviceState, instances };
+  if (isDataFormat(flags.output))
+    return printObject(toSplitJson(updatedSnapshot, split), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
-  for (const line of describeSplit(after, split)) printText(line);
+  for (const line of describeSplit(updatedSnapshot, split)) printText(line);
 }
 
 /**
  * Wraps a change of the traffic split so that it fails without `--yes` if it moves traffic to a
  * version whose instances have all timed out. A dry run only warns.
  */
-function withConfirmation(next: SplitUpdate, { yes, dryRun }: SplitFlags): SplitUpdate {
-  return (serviceState, before) => {
-    const after = next(serviceState, before);
-    const risk = yes ? undefined : describeSuspectRisk(serviceState, before, after);
-    if (risk === undefined) return after;
+function withConfirmation(splitUpdate: SplitUpdate, { yes, dryRun }: SplitFlags): SplitUpdate {
+  return (serviceState, oldSplit) => {
+    const newSplit = splitUpdate(serviceState, oldSplit);
+    const risk = yes ? undefined : describeSuspectRisk(serviceState, oldSplit, newSplit);
+    if (risk === undefined) return newSplit;
     if (!dryRun) throw new Failure(risk, 'start a healthy instance first, or confirm with --yes');
     note(printable(`${risk}; this change needs --yes`));
-    return after;
+    return newSplit;
   };
 }
 
@@ -133,10 +134,12 @@ function parseSplitChange(version: string | undefined, { weight, end: isEnd }: S
 /** Returns the JSON output: the split and the IDs of each version's healthy instances. */
 function toSplitJson({ service, instances }: ServiceSnapshot, split: Split | undefined): object {
   if (split === undefined) return { service, split: null };
-  const up = instances.filter(isHealthy);
-  const ids = (isNew: boolean) =>
-    up.filter((instance) => isNewVersion(instance, split) === isNew).map(({ id }) => id);
-  return { service, split, new: ids(true), old: ids(false) };
+  const healthyInstances = instances.filter(isHealthy);
+  const getInstanceIds = (isNew: boolean) =>
+    healthyInstances
+      .filter((instance) => isNewVersion(instance, split) === isNew)
+      .map(({ id }) => id);
+  return { service, split, new: getInstanceIds(true), old: getInstanceIds(false) };
 }
 
 /**
@@ -190,10 +193,10 @@ function endpointsBySide(instances: readonly Instance[], split: Split) {
 
 /** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */
 function countServers(endpoints: readonly Instance[]): string {
-  const healthy = endpoints.filter(isHealthy).length;
-  const suspects = endpoints.length - healthy;
+  const healthyCount = endpoints.filter(isHealthy).length;
+  const suspects = endpoints.length - healthyCount;
   return [
-    ...(healthy > 0 ? [count(healthy, 'server')] : []),
+    ...(healthyCount > 0 ? [count(healthyCount, 'server')] : []),
     ...(suspects > 0 ? [count(suspects, 'suspect')] : []),
   ].join(' and ');
 }

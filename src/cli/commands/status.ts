@@ -142,7 +142,7 @@ export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
   unhealthy: readonly ServiceSummary[] | undefined,
 ): object {
-  const { endpoint, leader, ...rest } = reference;
+  const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
     ...toMemberJson(row.member),
     follows: isFollowingLeader(row, reference),
@@ -150,7 +150,7 @@ export function toStatusJson(
     reachability: row.reachability,
   }));
   const rows = unhealthy?.map(toServiceSummaryJson) ?? null;
-  return { ...rest, leader: leader ?? null, endpoint, members, unhealthy: rows };
+  return { ...otherFields, leader: leader ?? null, endpoint, members, unhealthy: rows };
 }
 
 function printStatus(
@@ -203,13 +203,13 @@ export function createNoQuorumError({ reference, members }: ClusterStatus): Exit
   const message = isWithoutQuorum(reference, members)
     ? 'no quorum: writes and consistent reads are unavailable'
     : `${name} has no quorum, so writes and consistent reads are unavailable through it`;
-  const unreachable = members.filter(isAbsent);
-  if (unreachable.length === 0) {
+  const unreachableMembers = members.filter(isAbsent);
+  if (unreachableMembers.length === 0) {
     const hint =
       'all members respond: if they do not elect a leader within a few seconds, check the network between them, then their logs';
     return new Exit(EXIT.noQuorum, message, hint);
   }
-  const names = unreachable.map(({ member }) => member.name).join(', ');
+  const names = unreachableMembers.map(({ member }) => member.name).join(', ');
   const hint =
     `check that these members are running, and start any that are not: ${names} (unreachable from ${name}); ` +
     'only if most members have lost their disks, see `rollcall recover --help`';
@@ -247,11 +247,11 @@ export async function waitUntilSafeToRestart(
       else if (!unreachableSince.has(member.name))
         unreachableSince.set(member.name, performance.now());
     }
-    const committed = previousStatus?.reference.commitIndex ?? 0;
+    const committedRevision = previousStatus?.reference.commitIndex ?? 0;
     const blocker =
       clusterStatus === undefined
         ? 'no member responds'
-        : findMaintenanceBlocker(clusterStatus, committed, unreachableMs);
+        : findMaintenanceBlocker(clusterStatus, committedRevision, unreachableMs);
     if (blocker === undefined) return clusterStatus!;
     if (performance.now() > deadlineMs)
       throw new Exit(EXIT.timeout, `timed out after ${describeDuration(timeoutMs)}: ${blocker}`);

@@ -35,14 +35,14 @@ export function addUi(program: Command): void {
 
 async function runUi(client: Client): Promise<void> {
   const relay = new Relay(await createRelayOptions(client));
-  const stop = createStopController(undefined).signal;
+  const stopSignal = createStopController(undefined).signal;
   const server = await startUiServer(relay);
   printLine(server.address);
   note(
     'this link works once, in one browser; the UI is available until this command exits (Ctrl-C)',
   );
   openBrowser(server.address);
-  await waitForAbort(stop);
+  await waitForAbort(stopSignal);
   server.close();
 }
 
@@ -95,12 +95,12 @@ function openBrowser(address: string): void {
   const { platform, env } = process;
   const command = getBrowserCommand(platform);
   if (platform === 'linux' && !env.DISPLAY && !env.WAYLAND_DISPLAY) return;
-  const child = spawn(command[0]!, [...command.slice(1), address], {
+  const browserProcess = spawn(command[0]!, [...command.slice(1), address], {
     stdio: 'ignore',
     detached: true,
   });
-  child.on('error', () => {});
-  child.unref();
+  browserProcess.on('error', () => {});
+  browserProcess.unref();
 }
 
 function getBrowserCommand(platform: NodeJS.Platform): readonly string[] {
@@ -203,12 +203,12 @@ function validateOrigin(
 }
 
 function readCookie({ headers: { cookie = '' } }: IncomingMessage, name: string): string {
-  const found = cookie.split('; ').find((pair) => pair.startsWith(`${name}=`));
-  return found?.slice(name.length + 1) ?? '';
+  const cookiePair = cookie.split('; ').find((pair) => pair.startsWith(`${name}=`));
+  return cookiePair?.slice(name.length + 1) ?? '';
 }
 
-function equalsConstantTime(presented: string, expected: string): boolean {
-  const [a, b] = [Buffer.from(presented), Buffer.from(expected)];
+function equalsConstantTime(presentedSecret: string, expectedSecret: string): boolean {
+  const [a, b] = [Buffer.from(presentedSecret), Buffer.from(expectedSecret)];
   return a.length === b.length && timingSafeEqual(a, b);
 }
 

@@ -51,9 +51,9 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
   const goal = parseGoal(flags);
   await withClient(command, async (client) => {
     await using discovery = client.discover(service);
-    const reached = waitForGoal(discovery, goal, flags.timeout);
+    const goalReached = waitForGoal(discovery, goal, flags.timeout);
     using _progress = discovery.subscribe(createProgressPrinter(service, goal));
-    if (await reached) return;
+    if (await goalReached) return;
     const isEmpty = isConfirmed(discovery) && discovery.instances.length === 0;
     const notFoundError = isEmpty ? await checkServiceExists(client, service) : undefined;
     if (notFoundError === undefined) throw createTimeoutError(discovery, goal, flags.timeout);
@@ -79,22 +79,27 @@ async function waitForGoal(
   goal: WaitGoal,
   timeoutMs: number,
 ): Promise<boolean> {
-  const reached = new AbortController();
-  const { signal } = reached;
+  const timeoutController = new AbortController();
+  const { signal } = timeoutController;
   const timeout = sleep(timeoutMs, false, { signal }).catch(() => false);
-  return Promise.race([watchUntilReached(discovery, goal), timeout]).finally(() => reached.abort());
+  return Promise.race([watchUntilReached(discovery, goal), timeout]).finally(() =>
+    timeoutController.abort(),
+  );
 }
 
 async function watchUntilReached(discovery: Discovery, goal: WaitGoal): Promise<boolean> {
-  for await (const set of discovery) if (isReached(goal, set)) return true;
+  for await (const instanceSet of discovery) if (isReached(goal, instanceSet)) return true;
   return false;
 }
 
 /** Returns a listener that prints a progress line whenever its text changes. */
-function createProgressPrinter(service: string, goal: WaitGoal): (set: InstanceSet) => void {
+function createProgressPrinter(
+  service: string,
+  goal: WaitGoal,
+): (instanceSet: InstanceSet) => void {
   let lastLine = '';
-  return (set) => {
-    const line = `${service}: ${describeProgress(goal, set)}`;
+  return (instanceSet) => {
+    const line = `${service}: ${describeProgress(goal, instanceSet)}`;
     if (line !== lastLine) note(line);
     lastLine = line;
   };
@@ -108,10 +113,10 @@ const isConfirmed = ({ state }: Discovery): boolean => state !== 'PENDING' && st
  */
 function createTimeoutError(discovery: Discovery, goal: WaitGoal, timeoutMs: number): Error {
   const { service } = discovery;
-  const waited = describeDuration(timeoutMs);
+  const waitedText = describeDuration(timeoutMs);
   if (discovery.state === 'PENDING')
-    return new RollcallError('TIMEOUT', `no response from the cluster within ${waited}`);
-  const message = `${service}: ${describeProgress(goal, discovery)} after ${waited}`;
+    return new RollcallError('TIMEOUT', `no response from the cluster within ${waitedText}`);
+  const message = `${service}: ${describeProgress(goal, discovery)} after ${waitedText}`;
   if (!isConfirmed(discovery)) return new RollcallError('TIMEOUT', message);
   return new Exit(EXIT.timeout, message, `see \`rollcall instances ${service}\`, or wait longer`);
 }
@@ -150,8 +155,8 @@ function describeViewState(goal: WaitGoal, view: ViewSnapshot): string {
     return `${goal.id} is ${instance === undefined ? 'not registered' : getDisplayState(instance)}`;
   }
   if (goal.type === 'gone') return `${view.instances.length} still registered`;
-  const up = countUp(undefined, view);
-  return up < goal.min ? `${up} of ${goal.min} UP` : `${up} UP`;
+  const upCount = countUp(undefined, view);
+  return upCount < goal.min ? `${upCount} of ${goal.min} UP` : `${upCount} UP`;
 }
 
 function countUp(id: string | undefined, { instances }: ViewSnapshot): number {

@@ -149,12 +149,13 @@ const FLAP_WINDOW_MS = 3_600_000;
  * to re-register.
  */
 function describeRestored({ label, until }: RestoredPlaceholder, now: number): string {
-  const when = until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
-  return `It ${label}, and its server has not re-registered since: unless it does, it is deregistered ${when}.`;
+  const deadlineText =
+    until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
+  return `It ${label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`;
 }
 
 export function describeWhy(details: InstanceDetails, now: number): string[] {
-  const last = details.departures.at(-1);
+  const lastDeparture = details.departures.at(-1);
   const { current, override, bulkChange, record } = details;
   return [
     describePresence(details, now),
@@ -163,12 +164,14 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current?.restored === undefined ? [] : [describeRestored(current.restored, now)]),
     // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has
     // left: then that follows the description of how it left.
-    ...(current === undefined && last !== undefined ? [] : describeSuspicion(details, now)),
+    ...(current === undefined && lastDeparture !== undefined
+      ? []
+      : describeSuspicion(details, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
-    ...(last === undefined ? [] : describeLastDeparture(last, details, now)),
+    ...(lastDeparture === undefined ? [] : describeLastDeparture(lastDeparture, details, now)),
     ...(bulkChange === undefined ? [] : describeBulkChange(bulkChange, now)),
     ...describeFlapping(details, now),
-    ...(last === undefined ? [describeRecordCoverage(details.service, record, now)] : []),
+    ...(lastDeparture === undefined ? [describeRecordCoverage(details.service, record, now)] : []),
   ];
 }
 
@@ -184,13 +187,13 @@ function describePresence(
   if (current === undefined) return `${name} is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'static' : `session ${describeSession(session)}`;
-  const since = `for ${describeAge(changedTime, now)} (since ${describeTime(changedTime, now)})`;
+  const sinceText = `for ${describeAge(changedTime, now)} (since ${describeTime(changedTime, now)})`;
   const location = formatAddress(instance);
   const isDrainedByOperator = override?.action === 'drain';
   const state = isDrainedByOperator
     ? `DRAINING (set by an operator) at ${location}; its self-reported state is ${instance.state}`
     : `${getDisplayState(instance)} at ${location}`;
-  return `${name} is registered: ${state}, ${since}, revision ${instance.revision}; ${owner}.`;
+  return `${name} is registered: ${state}, ${sinceText}, revision ${instance.revision}; ${owner}.`;
 }
 
 function describeStarting({ connectError, registrar }: StartingDetails): string {
@@ -231,31 +234,33 @@ function chooseHint(
   { departures, current, rejections }: InstanceDetails,
   now: number,
 ): string | undefined {
-  const last = departures.at(-1);
-  if (last === undefined) return undefined;
+  const lastDeparture = departures.at(-1);
+  if (lastDeparture === undefined) return undefined;
   // A replaced instance still needs a hint when its ID is registered: two processes may keep taking
   // the ID from each other.
-  const isResolved = current !== undefined && last.reason !== 'replaced';
+  const isResolved = current !== undefined && lastDeparture.reason !== 'replaced';
   if (isResolved && detectFlapping(departures, now) === undefined) return undefined;
-  return rejections.length > 0 && !leftOnTokenExpiry(last) ? REJECTED_HINT : getDepartureHint(last);
+  return rejections.length > 0 && !leftOnTokenExpiry(lastDeparture)
+    ? REJECTED_HINT
+    : getDepartureHint(lastDeparture);
 }
 
 function describeLastDeparture(
-  last: DepartureView,
+  lastDeparture: DepartureView,
   details: InstanceDetails,
   now: number,
 ): string[] {
   const { current, lostTokens, rejections } = details;
   const hint = chooseHint(details, now);
-  const verb = last.reason === 'replaced' ? 'It was replaced' : 'It left';
-  const when = `${describeAgo(last.time, now)}, revision ${last.revision}`;
-  const rejectedWhen = leftOnTokenExpiry(last) ? 'Around then' : 'Before that';
-  const previousAddress = `It was at ${formatAddress(last)}, and had joined at revision ${last.createRevision}.`;
+  const verb = lastDeparture.reason === 'replaced' ? 'It was replaced' : 'It left';
+  const departureTimeText = `${describeAgo(lastDeparture.time, now)}, revision ${lastDeparture.revision}`;
+  const rejectedWhen = leftOnTokenExpiry(lastDeparture) ? 'Around then' : 'Before that';
+  const previousAddress = `It was at ${formatAddress(lastDeparture)}, and had joined at revision ${lastDeparture.createRevision}.`;
   return [
-    `${verb} ${when}: ${describeReason(last)}.`,
+    `${verb} ${departureTimeText}: ${describeReason(lastDeparture)}.`,
     ...(current === undefined
       ? [previousAddress, ...describeSuspicion(details, now)]
-      : [isRelisted(details) ? RELISTED_MESSAGE : describeReturn(last, current, now)]),
+      : [isRelisted(details) ? RELISTED_MESSAGE : describeReturn(lastDeparture, current, now)]),
     ...(rejections.length === 0
       ? []
       : [`${rejectedWhen}, members rejected a client from its address: ${rejections.join('; ')}.`]),
@@ -276,12 +281,17 @@ function isRelisted({ current, suspect }: InstanceDetails): boolean {
   return current.joinedTime >= suspect.suspectRecord.timedOutAt;
 }
 
-function describeReturn(last: DepartureView, current: CurrentInstance, now: number): string {
+function describeReturn(
+  lastDeparture: DepartureView,
+  current: CurrentInstance,
+  now: number,
+): string {
   const { instance, joinedTime } = current;
   // A takeover keeps the existing node, so its create revision is older than the departure.
-  if (instance.createRevision < last.revision) return 'It kept its position in the join order.';
-  const after = describeDuration(Math.max(0, joinedTime - last.time));
-  return `It registered again ${after} later, at ${describeTime(joinedTime, now)}.`;
+  if (instance.createRevision < lastDeparture.revision)
+    return 'It kept its position in the join order.';
+  const absenceText = describeDuration(Math.max(0, joinedTime - lastDeparture.time));
+  return `It registered again ${absenceText} later, at ${describeTime(joinedTime, now)}.`;
 }
 
 /**
@@ -309,8 +319,8 @@ function describeFlapping({ departures }: InstanceDetails, now: number): string[
     counts.set(reason, (counts.get(reason) ?? 0) + 1);
   }
   const reasons = [...counts].map(([reason, times]) => `${times} ${reason}`).join(', ');
-  const within = describeDuration(flapStats.withinMs);
-  return [`It is flapping: it left ${flapStats.leaves} times within ${within} (${reasons}).`];
+  const periodText = describeDuration(flapStats.withinMs);
+  return [`It is flapping: it left ${flapStats.leaves} times within ${periodText} (${reasons}).`];
 }
 
 /** Describes how far back the cluster's record of the service's deregistrations goes. */
@@ -342,9 +352,12 @@ const LISTED_MAX = 10;
 
 /** Returns the last departure of each instance that has not registered again, newest first. */
 function listDeparted({ registeredIds, departures }: ServiceDepartures): DepartureView[] {
-  const last = new Map(departures.map((departure) => [departure.id, departure]));
+  const lastDepartureById = new Map(departures.map((departure) => [departure.id, departure]));
   return departures
-    .filter((departure) => !registeredIds.has(departure.id) && last.get(departure.id) === departure)
+    .filter(
+      (departure) =>
+        !registeredIds.has(departure.id) && lastDepartureById.get(departure.id) === departure,
+    )
     .reverse();
 }
 
@@ -353,31 +366,36 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
   const departed = listDeparted(serviceState);
   const verb = registeredIds.size === 1 ? 'is' : 'are';
   const suspectSuffix = suspects === 0 ? '' : `, ${suspects} of them only as SUSPECT`;
-  const present = `${count(registeredIds.size, 'instance')} of ${service} ${verb} registered${suspectSuffix}`;
+  const registeredSummary = `${count(registeredIds.size, 'instance')} of ${service} ${verb} registered${suspectSuffix}`;
   if (departed.length === 0) {
-    if (suspects > 0) return [`${present}; see \`rollcall instances ${service}\`.`];
-    const left =
+    if (suspects > 0) return [`${registeredSummary}; see \`rollcall instances ${service}\`.`];
+    const departureSummary =
       serviceState.departures.length === 0
         ? 'no instance has left recently'
         : 'all departed instances have registered again';
-    return [`${present}; ${left}.`];
+    return [`${registeredSummary}; ${departureSummary}.`];
   }
   const lines = departed.slice(0, LISTED_MAX).map((departure) => {
     const name = describeInstanceName(departure);
     return `${name} left ${describeAgo(departure.time, now)}: ${describeReason(departure)}.`;
   });
   const isFull = serviceState.departures.length >= DEPARTURES_PER_SERVICE_MAX;
-  const others = `${isFull ? 'at least ' : ''}${count(departed.length, 'other')}`;
+  const departedCountText = `${isFull ? 'at least ' : ''}${count(departed.length, 'other')}`;
   const nextStep = `For details and hints, run \`rollcall why ${describeInstanceName(departed[0]!)}\`.`;
-  return [`${present}; ${others} left:`, ...lines, ...describeOmitted(departed, now), nextStep];
+  return [
+    `${registeredSummary}; ${departedCountText} left:`,
+    ...lines,
+    ...describeOmitted(departed, now),
+    nextStep,
+  ];
 }
 
 function describeOmitted(departed: readonly DepartureView[], now: number): string[] {
-  const rest = departed.length - LISTED_MAX;
-  if (rest <= 0) return [];
-  const first = describeAgo(departed.at(-1)!.time, now);
+  const omittedCount = departed.length - LISTED_MAX;
+  if (omittedCount <= 0) return [];
+  const oldestDepartureAge = describeAgo(departed.at(-1)!.time, now);
   return [
-    `${rest} more left, the first ${first}: \`rollcall events\` shows what they have in common.`,
+    `${omittedCount} more left, the first ${oldestDepartureAge}: \`rollcall events\` shows what they have in common.`,
   ];
 }
 
@@ -480,10 +498,12 @@ export async function fetchInstanceDetails(
   const instance = node === undefined ? undefined : decodeInstance(node);
   // The instance left between the concurrent reads, so the results are inconsistent. Read again.
   if (
-    serviceDepartures.some((left) => left.id === id && left.incarnation === instance?.incarnation)
+    serviceDepartures.some(
+      (departure) => departure.id === id && departure.incarnation === instance?.incarnation,
+    )
   )
     return fetchInstanceDetails(client, name);
-  const current =
+  const currentInstance =
     node === undefined || instance === undefined
       ? undefined
       : {
@@ -497,25 +517,28 @@ export async function fetchInstanceDetails(
             : undefined,
         };
   const departures = serviceDepartures.filter((departure) => departure.id === id);
-  const last = departures.at(-1);
+  const lastDeparture = departures.at(-1);
   // A server whose requests are rejected cannot deregister cleanly, so look for authentication
   // problems if it timed out or disconnected.
-  const isUnresponsive = last !== undefined && ['expired', 'disconnected'].includes(last.reason);
-  const isTokenExpiry = last !== undefined && leftOnTokenExpiry(last);
+  const isUnresponsive =
+    lastDeparture !== undefined && ['expired', 'disconnected'].includes(lastDeparture.reason);
+  const isTokenExpiry = lastDeparture !== undefined && leftOnTokenExpiry(lastDeparture);
   return {
     service,
     id,
-    current,
+    current: currentInstance,
     suspect,
     override: overrides.find((override) => override.id === id),
     departures,
-    bulkChange: last === undefined ? await fetchBulkChange(client, name) : undefined,
+    bulkChange: lastDeparture === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
-      isUnresponsive && !isTokenExpiry ? findLostTokens(await fetchAuditEntries(client), last) : [],
+      isUnresponsive && !isTokenExpiry
+        ? findLostTokens(await fetchAuditEntries(client), lastDeparture)
+        : [],
     // Also fetch the members' rejection logs after a token expiry, because only they name the
     // token. The deregistration record omits it, since any reader of the service can see that
     // record.
-    rejections: isUnresponsive || isTokenExpiry ? await fetchRejections(client, last) : [],
+    rejections: isUnresponsive || isTokenExpiry ? await fetchRejections(client, lastDeparture) : [],
     record: {
       departures: serviceDepartures.length,
       oldestTime: serviceDepartures[0]?.time,
@@ -607,9 +630,9 @@ const VERBS: Readonly<Record<BulkChangeEvent['type'], string>> = {
 function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] {
   const { type, time, until, isPartial } = bulkChange;
   const minutes = Math.ceil(Math.max(0, now - time) / 60_000) + 1;
-  const others = bulkChange.count - 1;
-  const othersText = `${isPartial ? 'at least ' : ''}${count(others, 'other')}`;
-  const othersSuffix = others === 0 ? '' : `, with ${othersText}${describeSpan(until - time)}`;
+  const otherCount = bulkChange.count - 1;
+  const othersText = `${isPartial ? 'at least ' : ''}${count(otherCount, 'other')}`;
+  const othersSuffix = otherCount === 0 ? '' : `, with ${othersText}${describeSpan(until - time)}`;
   return [
     `It ${VERBS[type]} ${describeAgo(time, now)}${othersSuffix}: ${describeCommon(bulkChange)}.`,
     `For other events at that time, run \`rollcall events --since ${minutes}m\`.`,
@@ -632,11 +655,11 @@ export function findLostTokens(
   entries: readonly AuditView[],
   { createRevision, revision }: Pick<DepartureView, 'createRevision' | 'revision'>,
 ): AuditView[] {
-  const lost = entries.filter((entry, i) => {
+  const lostTokens = entries.filter((entry, i) => {
     const isDuringRegistration = entry.revision > createRevision && entry.revision < revision;
     return isDuringRegistration && isTokenLoss(entry, entries.slice(i + 1));
   });
-  return lost.slice(0, TOKENS_MAX);
+  return lostTokens.slice(0, TOKENS_MAX);
 }
 
 /**
@@ -652,8 +675,8 @@ function isTokenLoss({ action, subject }: AuditView, olderEntries: readonly Audi
   return previousEntry?.subject === subject;
 }
 
-function describeLostTokens(lost: readonly AuditView[]): string {
-  const descriptions = lost.map(({ subject, revision, actor }) => {
+function describeLostTokens(lostTokens: readonly AuditView[]): string {
+  const descriptions = lostTokens.map(({ subject, revision, actor }) => {
     const isRemoved = subject.endsWith(REMOVED_SUFFIX);
     const token = isRemoved ? subject.slice(0, -REMOVED_SUFFIX.length) : subject;
     const change = isRemoved ? 'was revoked' : 'was replaced or changed';

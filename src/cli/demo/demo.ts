@@ -51,7 +51,7 @@ interface DemoOptions {
 }
 
 export async function runDemo(options: DemoOptions): Promise<void> {
-  const stop = createStopController(options.for);
+  const stopController = createStopController(options.for);
   const screen = createScreen(process.stdout);
   const cluster = {
     members: MEMBERS,
@@ -66,20 +66,20 @@ export async function runDemo(options: DemoOptions): Promise<void> {
     `Rollcall demo: ${MEMBERS} members, 3 web servers, 1 caller. ${describeDataDir(options.dataDir)}`,
   );
   try {
-    await withLocalCluster(cluster, stop.signal, async (run) => {
-      screen.print(formatReadyLine(run));
-      screen.print(formatUiLine(run));
-      const client = connect(run.cluster.endpoints.split(','), { tls: false });
-      const scenario = new DemoScenario(run, screen, client);
+    await withLocalCluster(cluster, stopController.signal, async (localRun) => {
+      screen.print(formatReadyLine(localRun));
+      screen.print(formatUiLine(localRun));
+      const client = connect(localRun.cluster.endpoints.split(','), { tls: false });
+      const scenario = new DemoScenario(localRun, screen, client);
       const keys = readKeys(process.stdin, (key) => {
         if (key === 'k') void scenario.killLeader();
         if (key === 's') scenario.stopServer();
-        if (key === 'q') stop.abort();
+        if (key === 'q') stopController.abort();
       });
       try {
         scenario.start();
         if (options.release) void scenario.release();
-        await waitForAbort(run.signal);
+        await waitForAbort(localRun.signal);
       } finally {
         keys.close();
         await scenario.close();
@@ -103,13 +103,13 @@ class DemoScenario {
   #timer: NodeJS.Timeout | undefined;
   #isKilling = false;
 
-  constructor(run: LocalRun, screen: Screen, client: Client) {
-    this.#cluster = run.cluster;
-    this.#signal = run.signal;
+  constructor(localRun: LocalRun, screen: Screen, client: Client) {
+    this.#cluster = localRun.cluster;
+    this.#signal = localRun.signal;
     this.#screen = screen;
     this.#client = client;
     this.#discovery = client.discover(SERVICE);
-    this.#servers = new WebServers(run.cluster.endpoints, (id, line) => {
+    this.#servers = new WebServers(localRun.cluster.endpoints, (id, line) => {
       this.#logEvent('error', `${SERVICE}/${id}`, line);
     });
     this.#caller = new DemoCaller(this.#discovery);
@@ -169,20 +169,20 @@ class DemoScenario {
     const failedBefore = this.#caller.failed;
     const gapMs = await measureWriteGap(this.#client, () => this.#kill(member), this.#signal);
     if (gapMs === undefined) return;
-    const failed = this.#caller.failed - failedBefore;
+    const failedRequestCount = this.#caller.failed - failedBefore;
     const newLeader = (await this.#client.status({ signal: this.#signal })).leader ?? 'none';
     this.#logEvent(
       'leader',
       newLeader,
-      `writes paused for ${Math.round(gapMs)} ms, ${failed} caller requests failed`,
+      `writes paused for ${Math.round(gapMs)} ms, ${failedRequestCount} caller requests failed`,
     );
   }
 
   async #runRollout(log: (line: string) => void): Promise<void> {
     const [client, discovery, signal] = [this.#client, this.#discovery, this.#signal];
     await discovery.ready({ min: 3, timeoutMs: READY_TIMEOUT_MS, signal });
-    const next = setVersionWeight(ROLLOUT_PLAN.version, 0);
-    await changeSplit(client, await readServiceSnapshot(client, SERVICE), { next });
+    const splitUpdate = setVersionWeight(ROLLOUT_PLAN.version, 0);
+    await changeSplit(client, await readServiceSnapshot(client, SERVICE), { next: splitUpdate });
     log('starting version 8, which fails one call in five; it gets no traffic yet');
     this.#servers.startNewVersion();
     await discovery.ready({ min: 4, timeoutMs: READY_TIMEOUT_MS, signal });
@@ -250,18 +250,18 @@ async function measureWriteGap(client: Client, triggerFailover: () => void, sign
     await client.create(WRITE_PROBE_PATH, '', options);
   let acknowledgedAt = performance.now();
   let longestGapMs = 0;
-  let acknowledged = 0;
+  let acknowledgedCount = 0;
   const acknowledge = (): void => {
     const now = performance.now();
     longestGapMs = Math.max(longestGapMs, now - acknowledgedAt);
     acknowledgedAt = now;
-    acknowledged++;
+    acknowledgedCount++;
   };
   const writeFor = async (ms: number): Promise<void> => {
-    const end = performance.now() + ms;
-    while (performance.now() < end && !signal.aborted) {
+    const deadlineMs = performance.now() + ms;
+    while (performance.now() < deadlineMs && !signal.aborted) {
       // Ignore a failed write: it only lengthens the measured gap between successful writes.
-      const write = client.set(WRITE_PROBE_PATH, String(acknowledged), { ...options, signal });
+      const write = client.set(WRITE_PROBE_PATH, String(acknowledgedCount), { ...options, signal });
       await write.then(acknowledge, () => {});
       await sleep(WRITE_INTERVAL_MS);
     }
@@ -269,9 +269,10 @@ async function measureWriteGap(client: Client, triggerFailover: () => void, sign
   await writeFor(WARM_UP_MS);
   longestGapMs = 0;
   triggerFailover();
-  const acknowledgedBefore = acknowledged;
+  const acknowledgedBefore = acknowledgedCount;
   await writeFor(MEASURE_MS);
-  while (acknowledged === acknowledgedBefore && !signal.aborted) await writeFor(WRITE_INTERVAL_MS);
+  while (acknowledgedCount === acknowledgedBefore && !signal.aborted)
+    await writeFor(WRITE_INTERVAL_MS);
   return signal.aborted ? undefined : longestGapMs;
 }
 
@@ -337,8 +338,8 @@ export class DemoCaller {
   }
 
   #tick(): void {
-    const up = this.#discovery.instances.filter(isHealthy).length;
-    for (let i = 0; i < up && this.#inFlight.size < IN_FLIGHT_MAX; i++) {
+    const upCount = this.#discovery.instances.filter(isHealthy).length;
+    for (let i = 0; i < upCount && this.#inFlight.size < IN_FLIGHT_MAX; i++) {
       const call = this.#call().finally(() => this.#inFlight.delete(call));
       this.#inFlight.add(call);
     }
@@ -361,8 +362,8 @@ export class DemoCaller {
   }
 
   #getCounts(id: string): RequestCounts {
-    const existing = this.countsById.get(id);
-    if (existing !== undefined) return existing;
+    const existingCounts = this.countsById.get(id);
+    if (existingCounts !== undefined) return existingCounts;
     const counts = { ok: 0, failed: 0, perSecond: 0 };
     this.countsById.set(id, counts);
     return counts;
@@ -402,9 +403,10 @@ export async function logInstanceEvents({
     const now = clockMs();
     if (event.type === 'snapshot') {
       // Print instances that registered before the watch started as joins too.
-      const { instances, ...rest } = event;
+      const { instances, ...eventFields } = event;
       if (isFirst)
-        for (const instance of instances) print(describeEvent({ ...rest, type: 'join', instance }));
+        for (const instance of instances)
+          print(describeEvent({ ...eventFields, type: 'join', instance }));
       isFirst = false;
       continue;
     }
@@ -522,8 +524,10 @@ class WebServers {
    * not reported that recently.
    */
   stepTime(id: string, step: ServerStep['step'], now: number): number | undefined {
-    const existing = this.#steps.get(`${id} ${step}`);
-    return existing !== undefined && now - existing.at < STEP_MAX_AGE_MS ? existing.at : undefined;
+    const reportedStep = this.#steps.get(`${id} ${step}`);
+    return reportedStep !== undefined && now - reportedStep.at < STEP_MAX_AGE_MS
+      ? reportedStep.at
+      : undefined;
   }
 
   async close(): Promise<void> {

@@ -33,24 +33,25 @@ const GONE = 'gone';
 const toCell = (value: string | number | undefined) => (value === undefined ? ' ' : String(value));
 
 const COLUMNS: readonly Column<RowPair>[] = [
-  { title: 'MEMBER', value: ([m]) => toCell(m?.name) },
+  { title: 'MEMBER', value: ([member]) => toCell(member?.name) },
   {
     title: 'ROLE    ',
-    value: ([m]) => toCell(m?.role),
-    paint: (cell, [m]) => paintRole(cell, m?.role ?? ''),
+    value: ([member]) => toCell(member?.role),
+    paint: (cell, [member]) => paintRole(cell, member?.role ?? ''),
   },
-  { title: 'TERM', value: ([m]) => toCell(m?.term), align: 'right' },
-  { title: 'APPLIED', value: ([m]) => toCell(m?.applied), align: 'right' },
-  { title: 'PID    ', value: ([m]) => toCell(m?.pid) },
-  { title: 'INSTANCE ', value: ([, s]) => toCell(s?.name) },
+  { title: 'TERM', value: ([member]) => toCell(member?.term), align: 'right' },
+  { title: 'APPLIED', value: ([member]) => toCell(member?.applied), align: 'right' },
+  { title: 'PID    ', value: ([member]) => toCell(member?.pid) },
+  { title: 'INSTANCE ', value: ([, server]) => toCell(server?.name) },
   {
     title: 'STATE   ',
-    value: ([, s]) => (s === undefined ? ' ' : (s.state ?? GONE)),
-    paint: (cell, [, s]) => (s?.state ? paintState(cell, s.state) : paint('dim', cell)),
+    value: ([, server]) => (server === undefined ? ' ' : (server.state ?? GONE)),
+    paint: (cell, [, server]) =>
+      server?.state ? paintState(cell, server.state) : paint('dim', cell),
   },
-  { title: 'REQ/S', value: ([, s]) => toCell(s?.perSecond), align: 'right' },
-  { title: '    OK', value: ([, s]) => toCell(s?.ok), align: 'right' },
-  { title: 'FAILED', value: ([, s]) => toCell(s?.failed), align: 'right' },
+  { title: 'REQ/S', value: ([, server]) => toCell(server?.perSecond), align: 'right' },
+  { title: '    OK', value: ([, server]) => toCell(server?.ok), align: 'right' },
+  { title: 'FAILED', value: ([, server]) => toCell(server?.failed), align: 'right' },
 ];
 
 const KEYS_HELP = 'Keys: k kill the leader   s stop a server   q quit';
@@ -98,7 +99,7 @@ function createPlainScreen(out: NodeJS.WriteStream): Screen {
     print: writeLine,
     event: writeLine,
     draw: () => {},
-    close: (last) => last && writeLine(last),
+    close: (finalLine) => finalLine && writeLine(finalLine),
   };
 }
 

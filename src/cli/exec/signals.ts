@@ -189,19 +189,19 @@ export function readSignalDisposition(pid: number, signal: NodeJS.Signals): Sign
     // namespace.
     if (readlinkSync('/proc/self') !== String(process.pid)) return undefined;
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    const has = (field: string) => isInSignalMask(status, field, constants.signals[signal]);
-    if (has('SigCgt')) return 'handled';
-    return has('SigIgn') ? 'ignored' : 'default';
+    const isInMask = (field: string) => isInSignalMask(status, field, constants.signals[signal]);
+    if (isInMask('SigCgt')) return 'handled';
+    return isInMask('SigIgn') ? 'ignored' : 'default';
   } catch {
     return undefined;
   }
 }
 
 /** Tests a signal mask in /proc/PID/status: 16 hex digits, whose lowest bit is signal 1. */
-function isInSignalMask(status: string, field: string, number: number): boolean {
+function isInSignalMask(status: string, field: string, signalNumber: number): boolean {
   const hexMask = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1];
   if (hexMask === undefined) throw new Error(`the process status has no ${field} field`);
-  return ((BigInt(`0x${hexMask}`) >> BigInt(number - 1)) & 1n) === 1n;
+  return ((BigInt(`0x${hexMask}`) >> BigInt(signalNumber - 1)) & 1n) === 1n;
 }
 
 /**
@@ -276,14 +276,14 @@ export function exitWithSignal(signal: NodeJS.Signals, code: number): void {
  * immediately.
  */
 export async function runUntilSignal(run: (signal: AbortSignal) => Promise<void>): Promise<never> {
-  const stop = new AbortController();
+  const stopController = new AbortController();
   let code = 0;
   const isRepeatedRequest = createRepeatSignalDetector();
   const removeSignalHandlers = onSignals(terminationSignals(), (signal) => {
     code = 128 + constants.signals[signal];
     if (isRepeatedRequest()) process.exit(code);
-    stop.abort();
+    stopController.abort();
   });
-  await run(stop.signal).finally(removeSignalHandlers);
+  await run(stopController.signal).finally(removeSignalHandlers);
   throw new Exit(code);
 }

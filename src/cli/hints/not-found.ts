@@ -112,15 +112,15 @@ export async function nodeNotFoundError(client: Client, path: string): Promise<E
 }
 
 async function findExistingAncestor(client: Client, path: string) {
-  let current = path;
+  let currentPath = path;
   for (let i = 0; i < ANCESTORS_MAX; i++) {
-    const parent = parentPath(current) ?? ROOT;
+    const parent = parentPath(currentPath) ?? ROOT;
     if (parent === ROOT || (await client.get(parent).catch(() => undefined)) !== undefined) {
-      return { parent, missingName: lastPathSegment(current) };
+      return { parent, missingName: lastPathSegment(currentPath) };
     }
-    current = parent;
+    currentPath = parent;
   }
-  return { parent: ROOT, missingName: lastPathSegment(current) };
+  return { parent: ROOT, missingName: lastPathSegment(currentPath) };
 }
 
 async function listChildNames(client: Client, parent: string): Promise<string[]> {

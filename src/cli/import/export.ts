@@ -20,9 +20,9 @@ const READ_DENIED_REASON = 'permission denied by its ACL';
 export async function runExport(client: Client, rootPath: string): Promise<void> {
   const stats = new ImportStats();
   let exportedCount = 0;
-  let after: string | undefined;
+  let pageCursor: string | undefined;
   do {
-    const listOptions = { recursive: true, withData: true, after };
+    const listOptions = { recursive: true, withData: true, after: pageCursor };
     const { nodes, next } = await withPathHint(client, rootPath, () =>
       client.list(rootPath, listOptions),
     );
@@ -34,11 +34,12 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
       .map((node) => `${formatNodeLine(node)}\n`);
     await writeBytes(Buffer.from(lines.join('')));
     exportedCount += lines.length;
-    after = next;
-  } while (after !== undefined);
-  const ephemerals = stats.ephemerals > 0 ? `, ${stats.ephemerals} ephemeral not exported` : '';
+    pageCursor = next;
+  } while (pageCursor !== undefined);
+  const ephemeralSuffix =
+    stats.ephemerals > 0 ? `, ${stats.ephemerals} ephemeral not exported` : '';
   const skippedSuffix = stats.skipped > 0 ? `, ${stats.skipped} skipped` : '';
-  note(`exported ${exportedCount} nodes${ephemerals}${skippedSuffix}`);
+  note(`exported ${exportedCount} nodes${ephemeralSuffix}${skippedSuffix}`);
   if (stats.skipped > 0) throw new Exit(EXIT.failure);
 }
 

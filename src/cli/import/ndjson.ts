@@ -34,9 +34,9 @@ const NodeLineSchema = v.strictObject({
   acl: v.optional(v.array(v.string()), []),
 });
 
-export function formatNodeLine({ path, data, acl, ...rest }: PortableNode): string {
+export function formatNodeLine({ path, data, acl, ...otherFields }: PortableNode): string {
   const payload = data === null ? { data: new Uint8Array(0), isNull: true as const } : { data };
-  const { kind, ttlMs, version, createCount } = rest;
+  const { kind, ttlMs, version, createCount } = otherFields;
   const line: ExportedNode = {
     path,
     ...toPayloadJson(payload),
@@ -54,12 +54,12 @@ export function formatNodeLine({ path, data, acl, ...rest }: PortableNode): stri
  * invalid.
  */
 export function parseNodeLine(text: string): PortableNode {
-  const parsed = v.safeParse(NodeLineSchema, parseJson(text));
-  if (!parsed.success) throw new Error(describeIssue(parsed.issues[0]));
-  const { data, encoding, isNull, acl, ...rest } = parsed.output;
+  const parseResult = v.safeParse(NodeLineSchema, parseJson(text));
+  if (!parseResult.success) throw new Error(describeIssue(parseResult.issues[0]));
+  const { data, encoding, isNull, acl, ...otherFields } = parseResult.output;
   if (encoding === 'base64' && !BASE64.test(data)) throw new Error('data is not base64');
   const entries = acl.flatMap((entry) => parseAclEntry(entry));
-  const node = { ...rest, data: isNull ? null : Buffer.from(data, encoding), acl: entries };
+  const node = { ...otherFields, data: isNull ? null : Buffer.from(data, encoding), acl: entries };
   const validationError = validateNode(node);
   if (validationError !== undefined) throw new Error(validationError);
   return node;
@@ -124,15 +124,19 @@ export async function* splitLines(
   let parts: Buffer[] = [];
   let bufferedBytes = 0;
   for await (const chunk of stream) {
-    let start = 0;
-    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, start)) {
-      yield Buffer.concat([...parts, chunk.subarray(start, end)]);
+    let lineStart = 0;
+    for (
+      let lineEnd = chunk.indexOf(LINE_FEED);
+      lineEnd >= 0;
+      lineEnd = chunk.indexOf(LINE_FEED, lineStart)
+    ) {
+      yield Buffer.concat([...parts, chunk.subarray(lineStart, lineEnd)]);
       parts = [];
       bufferedBytes = 0;
-      start = end + 1;
+      lineStart = lineEnd + 1;
     }
-    parts.push(chunk.subarray(start));
-    bufferedBytes += chunk.length - start;
+    parts.push(chunk.subarray(lineStart));
+    bufferedBytes += chunk.length - lineStart;
     if (bufferedBytes > EXPORT_LINE_BYTES_MAX) return yield undefined;
   }
   if (bufferedBytes > 0) yield Buffer.concat(parts);
@@ -176,8 +180,8 @@ export function validateNode(node: PortableNode): string | undefined {
  * stores it.
  */
 export function normalizeAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
-  const [first] = acl;
-  const isOpen = first?.scheme === 'world' && first.permissions === PERMISSIONS_ALL;
+  const [firstEntry] = acl;
+  const isOpen = firstEntry?.scheme === 'world' && firstEntry.permissions === PERMISSIONS_ALL;
   return acl.length === 1 && isOpen ? [] : acl;
 }
 
@@ -195,10 +199,10 @@ export const MASKED_ACL_REASON = 'reading its full ACL requires the admin permis
  * Moves a path from under `oldRoot` to under `newRoot`. Returns undefined if the path is not within
  * `oldRoot`.
  */
-export function rebasePath(path: string, from: string, to: string): string | undefined {
-  if (!isWithin(path, from)) return undefined;
-  const rest = path === from ? '' : path.slice(from === ROOT ? 0 : from.length);
-  return (to === ROOT ? rest : to + rest) || ROOT;
+export function rebasePath(path: string, oldRoot: string, newRoot: string): string | undefined {
+  if (!isWithin(path, oldRoot)) return undefined;
+  const relativePath = path === oldRoot ? '' : path.slice(oldRoot === ROOT ? 0 : oldRoot.length);
+  return (newRoot === ROOT ? relativePath : newRoot + relativePath) || ROOT;
 }
 
 /**

@@ -69,27 +69,30 @@ export async function runImport(
 /**
  * Yields the nodes of an NDJSON file. The first line determines the root path that `--to` replaces.
  */
-async function* fromLines(file: string, to: string | undefined): AsyncGenerator<PortableNode> {
+async function* fromLines(
+  file: string,
+  targetRoot: string | undefined,
+): AsyncGenerator<PortableNode> {
   const lines = readNodes(file);
-  const first = await lines.next();
-  if (first.done === true) return;
-  const rootPath = first.value.node.path;
-  const nodes = rebaseNodes(prepend(first.value, lines), rootPath, to);
-  yield* isCopyIntoSelf(rootPath, to) ? spoolToDisk(nodes) : nodes;
+  const firstResult = await lines.next();
+  if (firstResult.done === true) return;
+  const rootPath = firstResult.value.node.path;
+  const nodes = rebaseNodes(prepend(firstResult.value, lines), rootPath, targetRoot);
+  yield* isCopyIntoSelf(rootPath, targetRoot) ? spoolToDisk(nodes) : nodes;
 }
 
-async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {
-  yield first;
-  yield* rest;
+async function* prepend<T>(firstItem: T, remainingItems: AsyncIterable<T>): AsyncGenerator<T> {
+  yield firstItem;
+  yield* remainingItems;
 }
 
 async function* rebaseNodes(
   nodes: AsyncIterable<NumberedNode>,
   rootPath: string,
-  to: string | undefined,
+  targetRoot: string | undefined,
 ) {
   for await (const { node, line } of nodes) {
-    const path = to === undefined ? node.path : rebasePath(node.path, rootPath, to);
+    const path = targetRoot === undefined ? node.path : rebasePath(node.path, rootPath, targetRoot);
     const rebasedNode = { ...node, path: path ?? node.path };
     const validationError =
       path === undefined ? `${node.path} is not below ${rootPath}` : validateNode(rebasedNode);
@@ -102,20 +105,27 @@ async function* rebaseNodes(
   }
 }
 
-function fromServer(from: ZooKeeperUrl, to: string | undefined, stats: ImportStats) {
-  const nodes = fromZooKeeper(from, to, stats);
-  return isCopyIntoSelf(from.path, to) ? spoolToDisk(nodes) : nodes;
+function fromServer(
+  zooKeeperUrl: ZooKeeperUrl,
+  targetRoot: string | undefined,
+  stats: ImportStats,
+) {
+  const nodes = fromZooKeeper(zooKeeperUrl, targetRoot, stats);
+  return isCopyIntoSelf(zooKeeperUrl.path, targetRoot) ? spoolToDisk(nodes) : nodes;
 }
 
 async function* fromZooKeeper(
   { addresses, credential, path: rootPath }: ZooKeeperUrl,
-  to: string | undefined,
+  targetRoot: string | undefined,
   stats: ImportStats,
 ): AsyncGenerator<PortableNode> {
   const connection = await ZooKeeperConnection.open(addresses, credential);
   try {
     for await (const node of new ZooKeeperTree(connection, stats).read(rootPath)) {
-      const rebasedNode = { ...node, path: rebasePath(node.path, rootPath, to ?? rootPath)! };
+      const rebasedNode = {
+        ...node,
+        path: rebasePath(node.path, rootPath, targetRoot ?? rootPath)!,
+      };
       const validationError = validateNode(rebasedNode);
       if (validationError === undefined) yield rebasedNode;
       else stats.recordSkipped(node.path, validationError);
@@ -125,8 +135,8 @@ async function* fromZooKeeper(
   }
 }
 
-function isCopyIntoSelf(rootPath: string, to: string | undefined): boolean {
-  return to !== undefined && to !== rootPath && isWithin(to, rootPath);
+function isCopyIntoSelf(rootPath: string, targetRoot: string | undefined): boolean {
+  return targetRoot !== undefined && targetRoot !== rootPath && isWithin(targetRoot, rootPath);
 }
 
 /**
@@ -241,10 +251,14 @@ export class TreeWriter {
   }
 
   #leaveUntil(isAncestor: (copy: NodeImportState) => boolean): void {
-    for (let last = this.#ancestors.at(-1); last !== undefined; last = this.#ancestors.at(-1)) {
-      if (isAncestor(last)) return;
+    for (
+      let deepestAncestor = this.#ancestors.at(-1);
+      deepestAncestor !== undefined;
+      deepestAncestor = this.#ancestors.at(-1)
+    ) {
+      if (isAncestor(deepestAncestor)) return;
       this.#ancestors.pop();
-      this.#steps.push({ type: 'leave', copy: last });
+      this.#steps.push({ type: 'leave', copy: deepestAncestor });
     }
   }
 
@@ -296,8 +310,8 @@ export class TreeWriter {
       type === 'enter' ? getEnterChanges(copy) : getLeaveChanges(copy),
     );
     if (changes.length > 0) {
-      await this.#client.transact((t) => {
-        for (const change of changes) change(t);
+      await this.#client.transact((transaction) => {
+        for (const change of changes) change(transaction);
       });
     }
     const aclUpdates = steps.filter(({ type, copy }) => type === 'leave' && copy.needsAclUpdate);
@@ -310,8 +324,8 @@ export class TreeWriter {
   async #readExisting(path: string): Promise<ExistingNode | undefined> {
     const node = await this.#client.get(path).catch(nullIfDenied);
     if (node === undefined) return undefined;
-    const list = await this.#client.acl(path).catch(nullIfDenied);
-    return list === undefined ? undefined : { node, list };
+    const aclResult = await this.#client.acl(path).catch(nullIfDenied);
+    return aclResult === undefined ? undefined : { node, list: aclResult };
   }
 }
 
@@ -347,7 +361,7 @@ interface ExistingNode {
   readonly list: AclResult | null;
 }
 
-type TransactionStep = (t: Transaction) => void;
+type TransactionStep = (transaction: Transaction) => void;
 
 /**
  * ACL entry that is appended to a node's ACL until all its descendants are imported. It allows the
@@ -376,22 +390,23 @@ function createImportState(node: PortableNode): NodeImportState {
  */
 function planNodeImport(
   copy: NodeImportState,
-  existing: ExistingNode | undefined,
+  existingNode: ExistingNode | undefined,
   overwrite: boolean,
 ): void {
   const { node } = copy;
-  if (existing === undefined) {
+  if (existingNode === undefined) {
     copy.outcome = 'created';
     copy.task = 'create';
     copy.needsAclUpdate = copy.hasChildren && node.acl.length > 0;
     return;
   }
-  const list = existing.list?.acl ?? node.acl;
+  const existingAcl = existingNode.list?.acl ?? node.acl;
   const hasTemporaryAcl =
-    node.acl.length > 0 && isSameAcl(list, [...node.acl, TEMPORARY_ACL_ENTRY]);
-  const hasSameAcl = hasTemporaryAcl || isSameAcl(list, node.acl);
-  const hasSameData = existing.node === null || isSameData(existing.node, node.data);
-  copy.createCount = (existing.list ?? existing.node)?.stat.createCount ?? Number.POSITIVE_INFINITY;
+    node.acl.length > 0 && isSameAcl(existingAcl, [...node.acl, TEMPORARY_ACL_ENTRY]);
+  const hasSameAcl = hasTemporaryAcl || isSameAcl(existingAcl, node.acl);
+  const hasSameData = existingNode.node === null || isSameData(existingNode.node, node.data);
+  copy.createCount =
+    (existingNode.list ?? existingNode.node)?.stat.createCount ?? Number.POSITIVE_INFINITY;
   copy.task = hasSameData || !overwrite ? undefined : 'set';
   copy.needsAclUpdate = hasTemporaryAcl || (!hasSameAcl && overwrite);
   if (hasSameAcl && hasSameData) copy.outcome ??= 'unchanged';
@@ -403,10 +418,14 @@ function getEnterChanges({ node, hasChildren, task }: NodeImportState): Transact
   if (task === undefined) return [];
   const createCount = hasChildren ? 0 : node.createCount;
   const hasCounters = version > 0 || createCount > 0;
-  const list = hasChildren && acl.length > 0 ? [...acl, TEMPORARY_ACL_ENTRY] : acl;
-  const write: TransactionStep = (t) =>
-    task === 'set' ? t.set(path, data) : t.create(path, data, { kind, ttlMs, acl: list });
-  return hasCounters ? [write, (t) => t.advanceCounters(path, { version, createCount })] : [write];
+  const initialAcl = hasChildren && acl.length > 0 ? [...acl, TEMPORARY_ACL_ENTRY] : acl;
+  const write: TransactionStep = (transaction) =>
+    task === 'set'
+      ? transaction.set(path, data)
+      : transaction.create(path, data, { kind, ttlMs, acl: initialAcl });
+  return hasCounters
+    ? [write, (transaction) => transaction.advanceCounters(path, { version, createCount })]
+    : [write];
 }
 
 /**
@@ -423,12 +442,12 @@ function getLeaveChanges({
   const { path, createCount } = node;
   const isCountCurrent = task === 'create' ? !hasChildren : existingCreateCount >= createCount;
   if (outcome === undefined || isCountCurrent || createCount === 0) return [];
-  return [(t) => t.advanceCounters(path, { createCount })];
+  return [(transaction) => transaction.advanceCounters(path, { createCount })];
 }
 
 function isSameAcl(a: readonly AclEntry[], b: readonly AclEntry[]): boolean {
-  const serialize = (list: readonly AclEntry[]): string =>
-    JSON.stringify(list.map(({ scheme, id, permissions }) => [scheme, id, permissions]));
+  const serialize = (acl: readonly AclEntry[]): string =>
+    JSON.stringify(acl.map(({ scheme, id, permissions }) => [scheme, id, permissions]));
   return serialize(a) === serialize(b);
 }
 
@@ -481,9 +500,9 @@ class ZooKeeperTree {
    */
   async *#readAll(paths: readonly string[]): AsyncGenerator<PortableNode> {
     let nextPage = this.#fetchPage(paths.slice(0, PAGE_SIZE));
-    for (let end = PAGE_SIZE; end < paths.length + PAGE_SIZE; end += PAGE_SIZE) {
+    for (let pageEnd = PAGE_SIZE; pageEnd < paths.length + PAGE_SIZE; pageEnd += PAGE_SIZE) {
       const page = await nextPage;
-      nextPage = this.#fetchPage(paths.slice(end, end + PAGE_SIZE));
+      nextPage = this.#fetchPage(paths.slice(pageEnd, pageEnd + PAGE_SIZE));
       for (const sourceNode of page) {
         if (sourceNode === undefined) continue;
         yield sourceNode.node;
@@ -504,7 +523,7 @@ class ZooKeeperTree {
     const reader = await this.#ignoreNoNode(this.#requestPath(GET_CHILDREN, path));
     const count = reader?.count() ?? 0;
     const paths = Array.from({ length: count }, () => childPath(path, reader!.text())).sort();
-    return paths.filter((child) => child !== ZOOKEEPER_INTERNAL_PATH);
+    return paths.filter((childNodePath) => childNodePath !== ZOOKEEPER_INTERNAL_PATH);
   }
 
   /**
@@ -582,9 +601,9 @@ function readStat(reader: JuteReader) {
 
 function readAcl(reader: JuteReader): AclEntry[] {
   const count = Math.max(0, reader.count());
-  const read = (): AclEntry => {
+  const readEntry = (): AclEntry => {
     const permissions = reader.int();
     return { permissions, scheme: reader.text(), id: reader.text() };
   };
-  return Array.from({ length: count }, read);
+  return Array.from({ length: count }, readEntry);
 }

@@ -28,10 +28,12 @@ const COLUMNS: readonly Column<SettingRow>[] = [
 ];
 
 export async function checkConfig(flags: ServeFlags, output: Output): Promise<void> {
-  const { parsed, sources } = await readSettings(flags, process.env);
-  const errors = parsed.ok ? validateDirAndAddresses(parsed.options, sources) : parsed.errors;
-  if (!parsed.ok || errors.length > 0) throw new Failure(errors.join('\n'));
-  const { options, settings } = parsed;
+  const { parsed: parseResult, sources } = await readSettings(flags, process.env);
+  const errors = parseResult.ok
+    ? validateDirAndAddresses(parseResult.options, sources)
+    : parseResult.errors;
+  if (!parseResult.ok || errors.length > 0) throw new Failure(errors.join('\n'));
+  const { options, settings } = parseResult;
   const dataDirInfo = await readDataDirIdentity(options.dataDir);
   await checkPeerAuthFiles(options);
   const ownerError = dataDirInfo && validateDataDirOwner(dataDirInfo, options.name);

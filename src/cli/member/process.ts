@@ -79,10 +79,10 @@ export function getFileDescriptorLimit(): number | undefined {
  * file has to stop.
  */
 export function capConnectionsToFileLimit(
-  requested: number,
+  requestedConnections: number,
   limit = getFileDescriptorLimit(),
 ): number {
-  if (limit === undefined) return requested;
-  const reserved = Math.min(DESCRIPTORS_RESERVED, limit >> 1);
-  return Math.min(requested, limit - reserved);
+  if (limit === undefined) return requestedConnections;
+  const reservedDescriptors = Math.min(DESCRIPTORS_RESERVED, limit >> 1);
+  return Math.min(requestedConnections, limit - reservedDescriptors);
 }

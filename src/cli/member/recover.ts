@@ -81,10 +81,11 @@ function getColumns(now: number): readonly Column<DataDirRow>[] {
 }
 
 function toRows({ summaries, unreadable, selected }: Recovery): DataDirRow[] {
-  const inspectedRows = summaries.map((holding): DataDirRow => {
-    const readError = unreadable.find(({ directory }) => directory === holding.directory)?.error;
-    const comment = readError ?? holding.damage ?? (holding === selected ? 'most up to date' : '');
-    return { folder: holding.directory, holding, comment };
+  const inspectedRows = summaries.map((dirSummary): DataDirRow => {
+    const readError = unreadable.find(({ directory }) => directory === dirSummary.directory)?.error;
+    const comment =
+      readError ?? dirSummary.damage ?? (dirSummary === selected ? 'most up to date' : '');
+    return { folder: dirSummary.directory, holding: dirSummary, comment };
   });
   const otherUnreadable = unreadable.filter(({ directory }) =>
     inspectedRows.every((row) => row.folder !== directory),
@@ -132,10 +133,10 @@ export function describeRecovery(
 }
 
 /** Describes where the previous contents of the target directory were moved, if it had any. */
-function describePreviousData(before: string | undefined): string[] {
-  return before === undefined
+function describePreviousData(previousDataDir: string | undefined): string[] {
+  return previousDataDir === undefined
     ? []
-    : [`the previous data was moved to ${before}: delete it once the cluster is healthy`];
+    : [`the previous data was moved to ${previousDataDir}: delete it once the cluster is healthy`];
 }
 
 /**
@@ -192,18 +193,19 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
     clock,
     keepOldData: flags.keepOldData,
   };
-  const restored = await restoreBackup(restoreOptions).catch((error) => {
+  const restoreResult = await restoreBackup(restoreOptions).catch((error) => {
     throw isRollcallError(error) ? toBackupFailure(error) : toDataDirFailure(error, targetDir);
   });
-  for (const line of describeRestored(restored, targetDir, replaces !== undefined)) printText(line);
+  for (const line of describeRestored(restoreResult, targetDir, replaces !== undefined))
+    printText(line);
 }
 
 function describeRestored(
-  restored: RestoreResult,
+  restoreResult: RestoreResult,
   targetDir: string,
   isReplacing: boolean,
 ): string[] {
-  const { head, self, before } = restored;
+  const { head, self, before } = restoreResult;
   const { cluster, takenMs } = head;
   const backupDescription = `${cluster} as of ${describeTime(takenMs, Date.now())}`;
   return [

@@ -42,14 +42,14 @@ export async function runMember(flags: ServeFlags): Promise<void> {
   const logger = createLogger(options);
   // Install the signal handlers before writing any file, because another process may signal the
   // member as soon as it sees those files.
-  const stop = createStopSignal(logger, flags.exitWithParent === true);
+  const stopSignal = createStopSignal(logger, flags.exitWithParent === true);
   await openDataDir(options.dataDir);
   const reachabilityWarning = validateReachability(options, isListenExplicit);
   if (reachabilityWarning !== undefined)
     logger.warn({ event: 'config.unreachable' }, reachabilityWarning);
   warnAboutExposure(options, logger);
-  const member = await start(options, logger, stop);
-  await serveUntilStopped(member, options, logger, stop);
+  const member = await start(options, logger, stopSignal);
+  await serveUntilStopped(member, options, logger, stopSignal);
 }
 
 /**
@@ -65,14 +65,14 @@ async function loadMemberOptions(flags: ServeFlags) {
 async function start(
   options: MemberOptions,
   logger: MemberLogger,
-  stop: AbortSignal,
+  stopSignal: AbortSignal,
 ): Promise<RunningMember> {
   try {
-    return await startMember(await buildMemberConfig(options, logger, stop));
+    return await startMember(await buildMemberConfig(options, logger, stopSignal));
   } catch (error) {
     // The member was asked to stop while it was still waiting for the other initial members.
-    if (stop.aborted) {
-      logger.info({ cause: stop.reason }, 'stopping before startup completed');
+    if (stopSignal.aborted) {
+      logger.info({ cause: stopSignal.reason }, 'stopping before startup completed');
       process.exit(EXIT.ok);
     }
     throw toStartFailure(error, options);
@@ -121,14 +121,14 @@ function loadProtocols({ protocols }: MemberOptions): Promise<MemberConfig['prot
 const getStartOrder = ({ isLast }: ListenerDefinition): number => (isLast ? 1 : 0);
 
 function resolveConnectionLimit(
-  { maxConnections: wanted }: MemberOptions,
+  { maxConnections: configuredMax }: MemberOptions,
   logger: MemberLogger,
 ): number {
-  const connections = capConnectionsToFileLimit(wanted);
-  if (connections >= CONNECTION_CAP_LOG_RATIO * wanted) return connections;
+  const connections = capConnectionsToFileLimit(configuredMax);
+  if (connections >= CONNECTION_CAP_LOG_RATIO * configuredMax) return connections;
   const text =
     'the open file limit is too low for the configured number of connections: raise the limit';
-  logger.info({ wanted, connections }, text);
+  logger.info({ wanted: configuredMax, connections }, text);
   return connections;
 }
 
@@ -136,15 +136,15 @@ async function serveUntilStopped(
   member: RunningMember,
   options: MemberOptions,
   logger: MemberLogger,
-  stop: AbortSignal,
+  stopSignal: AbortSignal,
 ): Promise<never> {
   printLine(formatReadyLine(options));
   setHeapGrowth();
   if (options.backups !== undefined)
-    void createBackupSchedule(member, options.backups, options.name, logger).run(stop);
-  const failure = await Promise.race([member.failed, waitForAbort(stop)]);
+    void createBackupSchedule(member, options.backups, options.name, logger).run(stopSignal);
+  const failure = await Promise.race([member.failed, waitForAbort(stopSignal)]);
   if (failure === undefined) {
-    logger.info({ cause: stop.reason }, 'stopping');
+    logger.info({ cause: stopSignal.reason }, 'stopping');
     await member.close();
     process.exit(EXIT.ok);
   }
@@ -213,12 +213,14 @@ function createStopSignal(logger: MemberLogger, exitWithParent: boolean): AbortS
 function warnAboutExposure(options: MemberOptions, logger: MemberLogger): void {
   const { exposed, protocols } = options;
   if (exposed.length === 0) return;
-  const open = Object.fromEntries(exposed.map((name) => [name, protocols[name]!.listen]));
-  const remind = () =>
+  const exposedAddresses = Object.fromEntries(
+    exposed.map((name) => [name, protocols[name]!.listen]),
+  );
+  const logWarning = () =>
     logger.warn(
-      { event: 'listener.insecure', open },
+      { event: 'listener.insecure', open: exposedAddresses },
       'these ports are unprotected: anyone who can reach them has full control of the member',
     );
-  remind();
-  setInterval(remind, EXPOSURE_REMINDER_MS).unref();
+  logWarning();
+  setInterval(logWarning, EXPOSURE_REMINDER_MS).unref();
 }

@@ -148,13 +148,13 @@ export async function updateRollout(
   change: RolloutUpdate,
   reason?: string,
 ): Promise<Rollout> {
-  const current = { service, settings: await requireSettings(client, service) };
+  const currentService = { service, settings: await requireSettings(client, service) };
   let updatedRollout!: Rollout;
   const applyUpdate = (settings: Settings): Settings => {
     updatedRollout = change(requireRollout(service, settings));
     return { ...settings, fields: { ...settings.fields, ...toRolloutFields(updatedRollout) } };
   };
-  await changeSettings(client, current, { change: applyUpdate, reason });
+  await changeSettings(client, currentService, { change: applyUpdate, reason });
   return updatedRollout;
 }
 
@@ -236,9 +236,11 @@ export async function driveRollout(
         if (result === undefined) await sleep(time, POLL_INTERVAL_MS, leaderSignal);
       }
     } finally {
-      const released = withTimeout(time, LOCK_RELEASE_TIMEOUT_MS, lock.release()).catch(() => {});
+      const lockRelease = withTimeout(time, LOCK_RELEASE_TIMEOUT_MS, lock.release()).catch(
+        () => {},
+      );
       await verifier?.stop();
-      await released;
+      await lockRelease;
     }
     if (result !== undefined) return result.rollout;
   }

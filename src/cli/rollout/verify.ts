@@ -38,10 +38,10 @@ export function createCommandVerifier(service: string, command: string, timeoutM
 }
 
 /** Throws unless the presence of `--verify` matches how the rollout was started. */
-export function checkVerifyFlag(service: string, rollout: Rollout, isGiven: boolean): void {
-  if (rollout.requiresVerify === isGiven) return;
+export function checkVerifyFlag(service: string, rollout: Rollout, hasVerifyFlag: boolean): void {
+  if (rollout.requiresVerify === hasVerifyFlag) return;
   const subject = `the rollout of ${formatVersionTag(rollout.split)} for ${service}`;
-  if (isGiven)
+  if (hasVerifyFlag)
     throw new Failure(
       `${subject} was started without --verify`,
       `leave out --verify, or run \`rollcall rollout undo ${service}\` and start again`,
@@ -84,12 +84,12 @@ export class StepVerifier {
     await this.stop();
     const instances = await readInstances();
     if (instances.length === 0 || this.#leaderSignal.aborted) return;
-    const abort = new AbortController();
-    const signal = AbortSignal.any([this.#leaderSignal, abort.signal]);
-    const ended = this.#verify(split, instances, signal).then((result) => {
+    const abortController = new AbortController();
+    const signal = AbortSignal.any([this.#leaderSignal, abortController.signal]);
+    const completion = this.#verify(split, instances, signal).then((result) => {
       if (!signal.aborted) run.result = result;
     });
-    const run: VerificationRun = { stage, abort, ended };
+    const run: VerificationRun = { stage, abort: abortController, ended: completion };
     this.#run = run;
   }
 

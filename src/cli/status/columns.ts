@@ -54,8 +54,8 @@ export function describeDisk({
   readonly diskFreeBytes?: number;
 }): string {
   if (diskFreeBytes === 0) return disk;
-  const free = `${describeSize(diskFreeBytes)} free`;
-  return disk === 'ok' || disk === '' ? free : `${disk}, ${free}`;
+  const freeSpaceText = `${describeSize(diskFreeBytes)} free`;
+  return disk === 'ok' || disk === '' ? freeSpaceText : `${disk}, ${freeSpaceText}`;
 }
 
 function colorizeRole(text: string, row: MemberView): string {

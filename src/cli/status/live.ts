@@ -35,9 +35,10 @@ const EVENTS_WINDOW_MS = 15 * 60_000;
  */
 export async function watchStatus(client: api.Client, intervalMs: number): Promise<void> {
   if (process.stdout.isTTY) return runLiveView(client, intervalMs);
-  const first = await fetchStatus(client);
+  const firstSnapshot = await fetchStatus(client);
   await sleep(Math.min(intervalMs, SAMPLE_INTERVAL_MS_MAX));
-  for (const line of renderStatus(await fetchStatus(client, first), first)) printLine(line);
+  for (const line of renderStatus(await fetchStatus(client, firstSnapshot), firstSnapshot))
+    printLine(line);
 }
 
 async function runLiveView(client: api.Client, intervalMs: number): Promise<void> {
@@ -47,14 +48,14 @@ async function runLiveView(client: api.Client, intervalMs: number): Promise<void
   // Close the client on quit, so that pending calls to unresponsive members do not delay the exit.
   signal.addEventListener('abort', () => void client.close(), { once: true });
   try {
-    for (let previous: StatusSnapshot | undefined; !signal.aborted; ) {
-      const snapshot = await fetchStatus(client, previous).catch((error: Error) => error);
+    for (let previousSnapshot: StatusSnapshot | undefined; !signal.aborted; ) {
+      const snapshot = await fetchStatus(client, previousSnapshot).catch((error: Error) => error);
       if (signal.aborted) return;
       if (snapshot instanceof Error)
         screen.draw([snapshot.message, '', 'retrying; press q to quit']);
       else {
-        screen.draw(renderStatus(snapshot, previous, stdout.rows || undefined));
-        previous = snapshot;
+        screen.draw(renderStatus(snapshot, previousSnapshot, stdout.rows || undefined));
+        previousSnapshot = snapshot;
       }
       await sleep(intervalMs, undefined, { signal }).catch(() => {});
     }
@@ -76,12 +77,12 @@ const FRAME_LINES = 7;
  */
 export function renderStatus(
   snapshot: StatusSnapshot,
-  previous: StatusSnapshot | undefined,
+  previousSnapshot: StatusSnapshot | undefined,
   height?: number,
 ): string[] {
   const { members, unhealthy, callers, now } = snapshot;
   const table = renderTable(
-    [...getMemberColumns(members), ...USAGE_COLUMNS, ...getLoadColumns(previous)],
+    [...getMemberColumns(members), ...USAGE_COLUMNS, ...getLoadColumns(previousSnapshot)],
     members,
   );
   const eventLinesMax = height === undefined ? EVENTS_MAX : height - FRAME_LINES - members.length;
@@ -116,16 +117,26 @@ function formatHeadline({ reference, members }: StatusSnapshot): string {
   return `leader ${reference.leader}, term ${reference.term}; ${failures}`;
 }
 
-function getLoadColumns(previous: StatusSnapshot | undefined): readonly Column<MemberView>[] {
+function getLoadColumns(
+  previousSnapshot: StatusSnapshot | undefined,
+): readonly Column<MemberView>[] {
   /**
    * Returns a counter's rate per second since the previous snapshot, or undefined if the member
    * restarted and its counters were reset.
    */
-  const rate = ({ member, view }: MemberView, read: (view: api.MemberStatusView) => number) => {
-    const previousView = previous?.members.find((row) => row.member.name === member.name)?.view;
+  const rate = (
+    { member, view }: MemberView,
+    readCounter: (view: api.MemberStatusView) => number,
+  ) => {
+    const previousView = previousSnapshot?.members.find(
+      (row) => row.member.name === member.name,
+    )?.view;
     if (view === undefined || previousView === undefined || view.uptimeMs <= previousView.uptimeMs)
       return undefined;
-    return (1_000 * (read(view) - read(previousView))) / (view.uptimeMs - previousView.uptimeMs);
+    return (
+      (1_000 * (readCounter(view) - readCounter(previousView))) /
+      (view.uptimeMs - previousView.uptimeMs)
+    );
   };
   const formatRounded = (value: number | undefined, unit = ''): string =>
     value === undefined ? '' : `${Math.round(value)}${unit}`;
@@ -240,15 +251,19 @@ export interface StatusSnapshot extends ClusterStatus {
  * Fetches the data for one refresh of the status screen. `previous` is the last snapshot, if there
  * is one.
  */
-async function fetchStatus(client: api.Client, previous?: StatusSnapshot): Promise<StatusSnapshot> {
+async function fetchStatus(
+  client: api.Client,
+  previousSnapshot?: StatusSnapshot,
+): Promise<StatusSnapshot> {
   const { reference, members } = await readClusterStatus(client);
   const reachableMembers = members.filter((row) => !isAbsent(row));
   const { hasQuorum } = reference;
   const now = Date.now();
   const isFresh =
-    previous?.unhealthy !== undefined && now - previous.unhealthyAt < UNHEALTHY_CACHE_MS;
+    previousSnapshot?.unhealthy !== undefined &&
+    now - previousSnapshot.unhealthyAt < UNHEALTHY_CACHE_MS;
   const [unhealthy, events, callers] = await Promise.all([
-    isFresh && hasQuorum ? previous.unhealthy : readUnhealthy(client, hasQuorum),
+    isFresh && hasQuorum ? previousSnapshot.unhealthy : readUnhealthy(client, hasQuorum),
     readRecentEvents(client, now - EVENTS_WINDOW_MS).then(
       (recent) => recent.events,
       () => [],
@@ -259,7 +274,7 @@ async function fetchStatus(client: api.Client, previous?: StatusSnapshot): Promi
     reference,
     members,
     unhealthy,
-    unhealthyAt: isFresh ? previous.unhealthyAt : now,
+    unhealthyAt: isFresh ? previousSnapshot.unhealthyAt : now,
     callers: sumCallerCounts(callers),
     events,
     now,

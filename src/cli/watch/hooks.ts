@@ -77,9 +77,9 @@ type Changes = AsyncIterable<RoutedChange>;
  */
 async function* watchRoutedChanges(client: Client, service: string, signal: AbortSignal): Changes {
   const splits = watchSplitChanges(client, service, signal);
-  const first = await splits.next();
-  if (first.done) return;
-  let { split } = first.value;
+  const initialSplitResult = await splits.next();
+  if (initialSplitResult.done) return;
+  let { split } = initialSplitResult.value;
   let lastChange: Change | undefined;
   const changes = watchInstanceChanges(client, service, signal);
   for await (const change of mergeByRevision<Change | SplitChange>(changes, splits)) {
@@ -508,8 +508,8 @@ export function toNotification(service: string, change: RoutedChange): Notificat
 }
 
 /** Builds the notification for several merged changes, which contains only the final state. */
-export function toMergedNotification(service: string, latest: RoutedChange): Notification {
-  const { time, revision, clusterEpoch, instances, urls } = toNotification(service, latest);
+export function toMergedNotification(service: string, latestChange: RoutedChange): Notification {
+  const { time, revision, clusterEpoch, instances, urls } = toNotification(service, latestChange);
   const epochField = clusterEpoch === undefined ? {} : { clusterEpoch };
   return { type: 'changes', time, revision, service, ...epochField, instances, urls };
 }
@@ -546,8 +546,8 @@ function omitIfTooLong(text: string): string | undefined {
  * it and no client could use it.
  */
 export function getEndpointUrls(instances: readonly Instance[], split?: Split): string[] {
-  const usable = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
-  const endpoints = effectiveEndpoints(usable, split, { maxWeight: 'none' });
+  const usableInstances = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
+  const endpoints = effectiveEndpoints(usableInstances, split, { maxWeight: 'none' });
   return [...new Set(endpoints.map(({ url }) => url))];
 }
 
@@ -583,17 +583,19 @@ export async function runHook(
   input: HookInput = {},
   timeoutMs = HOOK_MS_DEFAULT,
 ): Promise<number> {
-  const run = trySpawn(command, input);
-  if (run === undefined) return EXIT_NOT_RUNNABLE;
+  const hookProcess = trySpawn(command, input);
+  if (hookProcess === undefined) return EXIT_NOT_RUNNABLE;
   const stopConditions =
-    input.signal === undefined ? [run.exited] : [run.exited, waitForAbort(input.signal)];
+    input.signal === undefined
+      ? [hookProcess.exited]
+      : [hookProcess.exited, waitForAbort(input.signal)];
   const code = await withTimeout(systemTime, timeoutMs, Promise.race(stopConditions));
   if (code !== undefined) return code;
   // Terminate the command, because a hung hook would block all later changes.
-  run.signal('SIGTERM', true);
-  const exitCode = await withTimeout(systemTime, KILL_GRACE_MS, run.exited);
-  if (exitCode === undefined) run.signal('SIGKILL', true);
-  await run.exited;
+  hookProcess.signal('SIGTERM', true);
+  const exitCode = await withTimeout(systemTime, KILL_GRACE_MS, hookProcess.exited);
+  if (exitCode === undefined) hookProcess.signal('SIGKILL', true);
+  await hookProcess.exited;
   return EXIT.timeout;
 }
 

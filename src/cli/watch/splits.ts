@@ -57,22 +57,24 @@ export async function* mergeByRevision<T extends HasRevision>(
   // the pending promise of an idle stream.
   let wake = (): void => {};
   const read = async (source: AsyncIterator<T, void>): Promise<void> => {
-    const next = source.next();
-    const result = await next.catch(() => undefined);
-    if (result === undefined || result.done) endedRead ??= next;
+    const pendingRead = source.next();
+    const result = await pendingRead.catch(() => undefined);
+    if (result === undefined || result.done) endedRead ??= pendingRead;
     else readyValues.set(source, result.value);
     wake();
   };
   for (const source of sources) void read(source);
   while (endedRead === undefined) {
-    const [first] = [...readyValues].sort(([, a], [, b]) => a.event.revision - b.event.revision);
-    if (first === undefined) {
+    const [earliestEntry] = [...readyValues].sort(
+      ([, a], [, b]) => a.event.revision - b.event.revision,
+    );
+    if (earliestEntry === undefined) {
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
       continue;
     }
-    const [source, value] = first;
+    const [source, value] = earliestEntry;
     readyValues.delete(source);
     void read(source);
     yield value;

@@ -68,10 +68,10 @@ export class AdminRpc extends UnaryCalls {
   }
 
   async #trackRevision<Response extends object>(
-    call: Promise<UnaryResult<Response>>,
+    pendingCall: Promise<UnaryResult<Response>>,
   ): Promise<Response> {
     const { history } = this.#clusterState;
-    const { response } = await call;
+    const { response } = await pendingCall;
     const { revision = 0 } = response as { readonly revision?: number };
     const isSameEpoch = history === '' || history === this.#clusterState.history;
     // Record the revision, so that this client's later session reads are at least as recent.

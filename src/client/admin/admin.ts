@@ -77,14 +77,14 @@ const createSessionMethods: AdminMethodsFactory<'sessions' | 'session' | 'revoke
     checkOptions('admin read', options);
     const readOptions = rpc.readOptions(options);
     const paths: string[] = [];
-    for (let after = ''; ; ) {
-      const request = { session: id, ...readOptions, limit: 0, after };
+    for (let pageCursor = ''; ; ) {
+      const request = { session: id, ...readOptions, limit: 0, after: pageCursor };
       const pendingPage = rpc.read(services.Sessions.Get, request, options);
       const page = await pendingPage.catch(ignoreErrorCodes('SESSION_EXPIRED'));
       if (page?.session === undefined) return undefined;
       paths.push(...page.paths);
       if (page.nextAfter === '') return { ...toSessionSummary(page.session), paths };
-      after = page.nextAfter;
+      pageCursor = page.nextAfter;
     }
   },
   async revokeSession(id, options = {}) {
@@ -115,20 +115,20 @@ const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (
   async suspects(service, options = {}) {
     checkOptions('admin read', options);
     const suspects: RememberedSuspect[] = [];
-    for (let after = ''; ; ) {
-      const request = { service, ...rpc.readOptions(options), after };
+    for (let pageCursor = ''; ; ) {
+      const request = { service, ...rpc.readOptions(options), after: pageCursor };
       const page = await rpc.read(services.Catalog.Suspects, request, options);
-      for (const { instance, source, ...times } of page.suspects) {
+      for (const { instance, source, ...suspectFields } of page.suspects) {
         // Pass through unknown `source` values that a newer server may add.
         const suspectSource = source as RememberedSuspect['source'];
         suspects.push({
           instance: fromInstanceMessage(instance!),
           source: suspectSource,
-          ...times,
+          ...suspectFields,
         });
       }
       if (page.nextAfter === '') return suspects;
-      after = page.nextAfter;
+      pageCursor = page.nextAfter;
     }
   },
   async dropSuspects(service, options = {}) {
@@ -158,12 +158,16 @@ const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => 
     async overrides(options = {}) {
       checkOptions('overrides', options);
       const overrides: api.OverrideView[] = [];
-      for (let after = ''; ; ) {
-        const request = { service: options.service, ...rpc.readOptions(options), after };
+      for (let pageCursor = ''; ; ) {
+        const request = {
+          service: options.service,
+          ...rpc.readOptions(options),
+          after: pageCursor,
+        };
         const page = await rpc.read(services.Catalog.Overrides, request, options);
         overrides.push(...page.overrides.map(toOverrideView));
         if (page.nextAfter === '') return overrides;
-        after = page.nextAfter;
+        pageCursor = page.nextAfter;
       }
     },
     async previewRegister(instance, options = {}) {
@@ -216,8 +220,8 @@ const createMemberMethods: AdminMethodsFactory<'changeMember' | 'setVoters' | 'u
     setVoters: (voters, options = {}) => requestMemberChange({ action: 'voters', voters }, options),
     async upgrade(options = {}) {
       checkOptions('upgrade', options);
-      const { auto = false, ...rest } = options;
-      return requestMemberChange({ action: 'upgrade', auto }, rest);
+      const { auto = false, ...otherFields } = options;
+      return requestMemberChange({ action: 'upgrade', auto }, otherFields);
     },
   };
 };
@@ -240,25 +244,25 @@ const createQuotaMethods: AdminMethodsFactory<'quotas' | 'setQuota'> = (rpc) => 
 
 async function* readSessions(rpc: AdminRpc, options: api.CallOptions) {
   const { clusterEpoch } = rpc;
-  for (let after = 0; ; ) {
-    const request = { ...rpc.readOptions(options), after };
+  for (let pageCursor = 0; ; ) {
+    const request = { ...rpc.readOptions(options), after: pageCursor };
     const page = await rpc.read(services.Sessions.List, request, options);
     rpc.checkEpoch(clusterEpoch);
     for (const session of page.sessions) yield toSessionSummary(session);
     if (page.nextAfter === 0) return;
-    after = page.nextAfter;
+    pageCursor = page.nextAfter;
   }
 }
 
 async function* readAudit(rpc: AdminRpc, options: api.AuditOptions) {
   const { clusterEpoch } = rpc;
-  for (let before = 0; ; ) {
-    const request = { ...rpc.readOptions(options), before, values: options.values };
+  for (let pageCursor = 0; ; ) {
+    const request = { ...rpc.readOptions(options), before: pageCursor, values: options.values };
     const page = await rpc.read(services.Cluster.Audit, request, options);
     rpc.checkEpoch(clusterEpoch);
     yield* page.entries as readonly api.AuditView[];
     if (page.nextBefore === 0) return;
-    before = page.nextBefore;
+    pageCursor = page.nextBefore;
   }
 }
 
@@ -275,11 +279,11 @@ async function fetchServiceDetails(
   options: api.CallOptions,
 ): Promise<api.ServiceDetails> {
   const request = { service, ...rpc.readOptions(options) };
-  const [response, counts] = await Promise.all([
+  const [response, subscriberCounts] = await Promise.all([
     rpc.read(services.Catalog.GetService, request, options),
     fetchSubscriberCounts(rpc, service, options),
   ]);
-  const reportedCounts = counts.filter((count) => count !== undefined);
+  const reportedCounts = subscriberCounts.filter((count) => count !== undefined);
   const subscribers = reportedCounts.reduce((sum, count) => sum + count, 0);
   return {
     ...response,
@@ -309,8 +313,8 @@ async function fetchSubscriberCounts(
 
 const EMPTY_SETTINGS = { policy: '', minimumHealthy: 0, fields: {}, version: 0, revision: 0 };
 
-function toSessionSummary({ session, ...rest }: wire.SessionInfo): api.SessionSummary {
-  return { id: session, ...rest };
+function toSessionSummary({ session, ...otherFields }: wire.SessionInfo): api.SessionSummary {
+  return { id: session, ...otherFields };
 }
 
 function toOverrideView({ service, id, override }: wire.OverrideOf): api.OverrideView {
@@ -350,8 +354,15 @@ export async function fetchCallStats(
   };
 }
 
-function toCallStats({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.CallsRow) {
-  const clientErrors = times?.clientErrors ?? 0;
+function toCallStats({
+  requests,
+  failures,
+  medianMs,
+  p99Ms,
+  maxMs,
+  times: suspectFields,
+}: wire.CallsRow) {
+  const clientErrors = suspectFields?.clientErrors ?? 0;
   return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallStats;
 }
 
@@ -374,8 +385,8 @@ function createDiagnosisApi(rpc: AdminRpc): api.Diagnosis {
       checkOptions('callers', options);
       const { service, limit } = options;
       const response = await rpc.read(services.Cluster.Callers, { service, limit }, options);
-      const { member, callers, ...counts } = response;
-      return { member, callers: callers as readonly api.Caller[], counts };
+      const { member, callers, ...countsByState } = response;
+      return { member, callers: callers as readonly api.Caller[], counts: countsByState };
     },
     async slowRequests(options = {}) {
       checkOptions('slowRequests', options);
@@ -507,8 +518,8 @@ function createAccessQueries(
       checkOptions('explain', request);
       checkOptions('admin read', options);
       const response = await rpc.read(services.Access.Explain, request, options);
-      const { allowed, mode, ...rest } = response;
-      return { isAllowed: allowed, mode: mode as AccessMode, ...rest };
+      const { allowed, mode, ...otherFields } = response;
+      return { isAllowed: allowed, mode: mode as AccessMode, ...otherFields };
     },
   };
 }

@@ -256,21 +256,22 @@ function applyZonePreference(
   members: readonly Candidate[],
   { zone, overprovisioning }: SelectionConfig,
 ): ZoneSelection {
-  const unchanged = { endpoints: selected, fallbacks: [] };
-  if (zone === '') return unchanged;
+  const unchangedSelection = { endpoints: selected, fallbacks: [] };
+  if (zone === '') return unchangedSelection;
   const isLocal = ({ instance }: Candidate): boolean => instance.zone === zone;
   const localEndpoints = selected.filter(isLocal);
   const remoteEndpoints = selected.filter((candidate) => !isLocal(candidate));
-  if (localEndpoints.length === 0 || remoteEndpoints.length === 0) return unchanged;
+  if (localEndpoints.length === 0 || remoteEndpoints.length === 0) return unchangedSelection;
   const localWeight = sumWeights(localEndpoints);
   const totalLocalWeight = sumWeights(members.filter(isLocal));
-  const share = Math.min(1, (overprovisioning / 100) * (localWeight / totalLocalWeight));
-  if (share === 1) return { endpoints: localEndpoints, fallbacks: remoteEndpoints };
+  const localShare = Math.min(1, (overprovisioning / 100) * (localWeight / totalLocalWeight));
+  if (localShare === 1) return { endpoints: localEndpoints, fallbacks: remoteEndpoints };
   // Local endpoints keep their weights. Remote weights are scaled so that the two totals match the
   // zone shares.
-  const factor = (((1 - share) / share) * localWeight) / sumWeights(remoteEndpoints);
+  const remoteWeightFactor =
+    (((1 - localShare) / localShare) * localWeight) / sumWeights(remoteEndpoints);
   const endpoints = selected.map((candidate) =>
-    isLocal(candidate) ? candidate : withWeight(candidate, candidate.weight * factor),
+    isLocal(candidate) ? candidate : withWeight(candidate, candidate.weight * remoteWeightFactor),
   );
   return { endpoints, fallbacks: [] };
 }
@@ -304,10 +305,10 @@ function selectFailoverGroup(
   if (failover === undefined) return { members: candidates, tier: '', probeTargets: [] };
   if (failover !== 'oldest') return selectRoleGroup(candidates, failover);
   const firstHealthyIndex = candidates.findIndex(isLocallyHealthy);
-  const first = candidates[firstHealthyIndex];
-  if (first === undefined) return { members: candidates, tier: '', probeTargets: [] };
+  const oldestHealthy = candidates[firstHealthyIndex];
+  if (oldestHealthy === undefined) return { members: candidates, tier: '', probeTargets: [] };
   const probeTargets = selectProbeTargets(candidates.slice(0, firstHealthyIndex));
-  return { members: [first], tier: first.instance.id, probeTargets };
+  return { members: [oldestHealthy], tier: oldestHealthy.instance.id, probeTargets };
 }
 
 function selectRoleGroup(
@@ -315,24 +316,24 @@ function selectRoleGroup(
   roles: readonly string[],
 ): FailoverGroup {
   const byRole = new Map<string, Candidate[]>(roles.map((role) => [role, []]));
-  const withListedRole = candidates.filter((candidate) => {
+  const candidatesWithListedRole = candidates.filter((candidate) => {
     const group = byRole.get(candidate.instance.tags.role ?? '');
     group?.push(candidate);
     return group !== undefined;
   });
-  const higherPriority: Candidate[] = [];
+  const higherPriorityCandidates: Candidate[] = [];
   for (const [tier, members] of byRole) {
     if (members.some(isLocallyHealthy))
-      return { members, tier, probeTargets: selectProbeTargets(higherPriority) };
-    higherPriority.push(...members);
+      return { members, tier, probeTargets: selectProbeTargets(higherPriorityCandidates) };
+    higherPriorityCandidates.push(...members);
   }
   return {
-    members: withListedRole.length > 0 ? withListedRole : candidates,
+    members: candidatesWithListedRole.length > 0 ? candidatesWithListedRole : candidates,
     tier: '',
     probeTargets: [],
   };
 }
 
-function selectProbeTargets(higherPriority: readonly Candidate[]): readonly Candidate[] {
-  return higherPriority.filter(({ isUsable }) => isUsable).slice(0, PROBE_TARGETS_MAX);
+function selectProbeTargets(higherPriorityCandidates: readonly Candidate[]): readonly Candidate[] {
+  return higherPriorityCandidates.filter(({ isUsable }) => isUsable).slice(0, PROBE_TARGETS_MAX);
 }

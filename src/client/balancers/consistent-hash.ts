@@ -25,8 +25,8 @@ export function createRingHash(options: PolicyOptions): Policy {
   const ringBuilder = new RingBuilder();
   return {
     createPicker(endpoints) {
-      const usable = filterPositiveWeight(endpoints);
-      return createRingHashPicker(usable, ringBuilder.build(usable), options);
+      const usableEndpoints = filterPositiveWeight(endpoints);
+      return createRingHashPicker(usableEndpoints, ringBuilder.build(usableEndpoints), options);
     },
   };
 }
@@ -38,13 +38,13 @@ function createRingHashPicker(
 ): Picker {
   const { owners } = ring;
   const { length } = owners;
-  const bound = new LoadBound(endpoints, normalizeWeights(endpoints), boundedLoad);
+  const loadBound = new LoadBound(endpoints, normalizeWeights(endpoints), boundedLoad);
   return {
     pick(request) {
       const key = request?.key;
       const exclusion = getExclusion(request);
       let overloadedFallback: WeightedEndpoint | undefined;
-      bound.countPick();
+      loadBound.countPick();
       const randomStart = key === undefined && length > 0 ? random.below(length) : 0;
       let position = key === undefined ? randomStart : findRingPosition(ring, hash32(key));
       for (let steps = 0; steps < length; steps++) {
@@ -52,7 +52,7 @@ function createRingHashPicker(
         const endpoint = endpoints[index]!;
         position = position + 1 === length ? 0 : position + 1;
         if (exclusion !== undefined && isExcluded(endpoint, exclusion)) continue;
-        if (bound.hasCapacity(index)) return endpoint;
+        if (loadBound.hasCapacity(index)) return endpoint;
         overloadedFallback ??= endpoint;
       }
       return overloadedFallback;
@@ -134,7 +134,7 @@ export class RingBuilder {
 
   build(endpoints: readonly WeightedEndpoint[]): Ring {
     const owners = endpoints.map((endpoint) => this.#getOrCreateOwner(endpoint));
-    const shares = computePointCounts(endpoints);
+    const pointCounts = computePointCounts(endpoints);
     const indexMapping = new Int32Array(this.#endpointCount).fill(-1);
     const changedIndexes: number[] = [];
     let total = 0;
@@ -142,7 +142,7 @@ export class RingBuilder {
     for (let index = 0; index < owners.length; index++) {
       const owner = owners[index]!;
       if (owner.generation === this.#generation) continue; // Skip a duplicate instance ID.
-      const points = Math.max(1, Math.floor(shares[index]! + owner.tieBreaker / HASH_SPACE));
+      const points = Math.max(1, Math.floor(pointCounts[index]! + owner.tieBreaker / HASH_SPACE));
       if (owner.generation === this.#generation - 1 && owner.points === points)
         indexMapping[owner.index] = index;
       else changedIndexes.push(index);
@@ -185,11 +185,11 @@ export class RingBuilder {
  */
 function computePointCounts(endpoints: readonly WeightedEndpoint[]): Float64Array {
   const weights = normalizeWeights(endpoints);
-  const largest = getMaxWeight(endpoints) || TYPICAL_WEIGHT;
+  const maxWeight = getMaxWeight(endpoints) || TYPICAL_WEIGHT;
   const total = weights.reduce((sum, weight) => sum + weight, 0);
-  const mean = (largest * total) / weights.length;
+  const mean = (maxWeight * total) / weights.length;
   const scale = Math.max(
-    Math.min((POINTS_PER_INSTANCE * largest) / roundToTypicalWeight(mean), POINTS_MAX / total),
+    Math.min((POINTS_PER_INSTANCE * maxWeight) / roundToTypicalWeight(mean), POINTS_MAX / total),
     POINTS_MIN / total,
   );
   return weights.map((weight) => weight * scale);
@@ -206,16 +206,16 @@ function roundToTypicalWeight(mean: number): number {
  */
 function generatePoints(owners: readonly RingOwner[], indexes: readonly number[]): Float64Array {
   const count = indexes.reduce((sum, index) => sum + owners[index]!.points, 0);
-  const sorted = new Float64Array(count);
+  const packedPoints = new Float64Array(count);
   let position = 0;
   for (const index of indexes) {
     const { hash, tieBreaker, points } = owners[index]!;
     for (let pointNumber = 0; pointNumber < points; pointNumber++) {
-      sorted[position++] =
+      packedPoints[position++] =
         mix(hash ^ Math.imul(pointNumber, 0x9e3779b1), tieBreaker) * OWNER_SPACE + index;
     }
   }
-  return sorted.sort();
+  return packedPoints.sort();
 }
 
 interface RingUpdate {
@@ -232,8 +232,8 @@ function mergeRing({ ring, indexMapping, added, total }: RingUpdate): Ring {
   const owners = new Int32Array(total);
   let position = 0;
   let addedPosition = 0;
-  const copyAddedPoints = (before: number): void => {
-    for (; addedPosition < added.length && added[addedPosition]! < before; addedPosition++) {
+  const copyAddedPoints = (upperBound: number): void => {
+    for (; addedPosition < added.length && added[addedPosition]! < upperBound; addedPosition++) {
       points[position] = Math.floor(added[addedPosition]! / OWNER_SPACE);
       owners[position++] = added[addedPosition]! % OWNER_SPACE;
     }
@@ -254,9 +254,9 @@ function mergeRing({ ring, indexMapping, added, total }: RingUpdate): Ring {
  */
 function breakTies({ points, owners }: Ring, ringOwners: readonly RingOwner[]): void {
   const getTieBreaker = (position: number): number => ringOwners[owners[position]!]!.tieBreaker;
-  for (let end = 1; end < points.length; end++) {
+  for (let sortedCount = 1; sortedCount < points.length; sortedCount++) {
     for (
-      let position = end;
+      let position = sortedCount;
       position > 0 && points[position] === points[position - 1];
       position--
     ) {
@@ -287,8 +287,8 @@ export function createRendezvous(options: PolicyOptions): Policy {
   const hashes = new WeakMap<Load, IdHash>();
   return {
     createPicker(endpoints) {
-      const usable = filterPositiveWeight(endpoints);
-      return createRendezvousPicker(usable, getIdHashes(usable, hashes), options);
+      const usableEndpoints = filterPositiveWeight(endpoints);
+      return createRendezvousPicker(usableEndpoints, getIdHashes(usableEndpoints, hashes), options);
     },
   };
 }
@@ -322,7 +322,7 @@ function createRendezvousPicker(
 ): Picker {
   const weights = normalizeWeights(endpoints);
   const hasEqualWeights = areEqual(weights);
-  const bound = new LoadBound(endpoints, weights, boundedLoad);
+  const loadBound = new LoadBound(endpoints, weights, boundedLoad);
   const computeScore = (key: number, index: number): number => {
     const hash = mix(key ^ hashes[2 * index]!, hashes[2 * index + 1]!);
     return hasEqualWeights ? hash : -weights[index]! / Math.log((hash + 0.5) / HASH_SPACE);
@@ -332,7 +332,7 @@ function createRendezvousPicker(
    * the highest-scoring eligible one.
    */
   const findBestIndex = (key: number, exclusion: Exclusion | undefined): number => {
-    let best = -1;
+    let bestIndex = -1;
     let bestScore = Number.NEGATIVE_INFINITY;
     let overloadedFallback = -1;
     let fallbackScore = Number.NEGATIVE_INFINITY;
@@ -340,23 +340,23 @@ function createRendezvousPicker(
       const score = computeScore(key, index);
       if (score < bestScore) continue;
       // Break ties by instance ID, so that the result does not depend on list order.
-      if (score === bestScore && endpoints[index]!.instance.id > endpoints[best]!.instance.id)
+      if (score === bestScore && endpoints[index]!.instance.id > endpoints[bestIndex]!.instance.id)
         continue;
       if (exclusion !== undefined && isExcluded(endpoints[index]!, exclusion)) continue;
-      if (bound.hasCapacity(index)) {
-        best = index;
+      if (loadBound.hasCapacity(index)) {
+        bestIndex = index;
         bestScore = score;
       } else if (score > fallbackScore) {
         overloadedFallback = index;
         fallbackScore = score;
       }
     }
-    return best < 0 ? overloadedFallback : best;
+    return bestIndex < 0 ? overloadedFallback : bestIndex;
   };
   return {
     pick(request) {
       const key = request?.key;
-      bound.countPick();
+      loadBound.countPick();
       const hash = key === undefined ? random.below(HASH_SPACE) : hash32(key);
       return endpoints[findBestIndex(hash, getExclusion(request))];
     },

@@ -22,9 +22,9 @@ export class InFlightTable {
   allocate(): number {
     const row = this.#freeRows.pop() ?? this.#rowCount++;
     if (row >= this.counts.length) {
-      const grown = new Int32Array(this.counts.length * 2);
-      grown.set(this.counts);
-      this.counts = grown;
+      const largerCounts = new Int32Array(this.counts.length * 2);
+      largerCounts.set(this.counts);
+      this.counts = largerCounts;
     }
     this.counts[row] = 0;
     return row;

@@ -29,17 +29,20 @@ function createP2cPicker(sampler: WeightedSampler): Picker {
    * other endpoint is penalized if its weight is lower.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
-    const first = sampler.sample(exclusion);
-    const active = first < 0 ? 0 : getInFlightCount(first);
-    if (active <= 0) return first;
-    const second = sampler.sample(exclusion);
-    if (second !== first)
-      return getInFlightCount(second) * weights[first]! < active * weights[second]!
-        ? second
-        : first;
-    const other = sampler.sampleOther(first, exclusion);
-    const penalty = Math.max(1, weights[first]! / weights[other]!);
-    return (getInFlightCount(other) + 1) * penalty < active + 1 ? other : first;
+    const firstIndex = sampler.sample(exclusion);
+    const firstInFlightCount = firstIndex < 0 ? 0 : getInFlightCount(firstIndex);
+    if (firstInFlightCount <= 0) return firstIndex;
+    const secondIndex = sampler.sample(exclusion);
+    if (secondIndex !== firstIndex)
+      return getInFlightCount(secondIndex) * weights[firstIndex]! <
+        firstInFlightCount * weights[secondIndex]!
+        ? secondIndex
+        : firstIndex;
+    const otherIndex = sampler.sampleOther(firstIndex, exclusion);
+    const penalty = Math.max(1, weights[firstIndex]! / weights[otherIndex]!);
+    return (getInFlightCount(otherIndex) + 1) * penalty < firstInFlightCount + 1
+      ? otherIndex
+      : firstIndex;
   };
   return { pick: (request) => endpoints[choose(getExclusion(request))] };
 }
@@ -122,29 +125,32 @@ function createP2cEwmaPicker(
    * Picks the endpoint with the lower cost (latency times load), except when the other one is due
    * for a latency remeasurement. `penalty` multiplies the second endpoint's cost.
    */
-  const choose = (first: number, second: number, penalty: number): WeightedEndpoint => {
+  const choose = (firstIndex: number, secondIndex: number, penalty: number): WeightedEndpoint => {
     const nowMs = now();
-    const secondCost = computeCost(endpoints[second]!.load, nowMs) * penalty;
-    const isSecondCheaper = secondCost < computeCost(endpoints[first]!.load, nowMs);
-    const loser = isSecondCheaper ? first : second;
+    const secondCost = computeCost(endpoints[secondIndex]!.load, nowMs) * penalty;
+    const isSecondCheaper = secondCost < computeCost(endpoints[firstIndex]!.load, nowMs);
+    const loser = isSecondCheaper ? firstIndex : secondIndex;
     const isForced = pickHistory.shouldForcePick(endpoints[loser]!, lastPicks[loser]!, nowMs);
-    const index = isForced === isSecondCheaper ? first : second;
+    const index = isForced === isSecondCheaper ? firstIndex : secondIndex;
     lastPicks[index]!.atMs = nowMs;
     return endpoints[index]!;
   };
   return {
     pick(request) {
       const exclusion = getExclusion(request);
-      const first = sampler.sample(exclusion);
-      if (first < 0) return undefined;
-      const second = sampler.sample(exclusion);
-      const other = second === first ? sampler.sampleOther(first, exclusion) : second;
-      const ratio = weights[first]! / weights[other]!;
-      if (second === first) return choose(first, other, Math.max(1, ratio));
+      const firstIndex = sampler.sample(exclusion);
+      if (firstIndex < 0) return undefined;
+      const secondIndex = sampler.sample(exclusion);
+      const otherIndex =
+        secondIndex === firstIndex ? sampler.sampleOther(firstIndex, exclusion) : secondIndex;
+      const weightRatio = weights[firstIndex]! / weights[otherIndex]!;
+      if (secondIndex === firstIndex)
+        return choose(firstIndex, otherIndex, Math.max(1, weightRatio));
       // If both endpoints are idle, do not apply the weights again: the sampling has already
       // accounted for them.
-      const isIdle = endpoints[first]!.load.active <= 0 && endpoints[second]!.load.active <= 0;
-      return choose(first, second, isIdle ? 1 : ratio);
+      const isIdle =
+        endpoints[firstIndex]!.load.active <= 0 && endpoints[secondIndex]!.load.active <= 0;
+      return choose(firstIndex, secondIndex, isIdle ? 1 : weightRatio);
     },
   };
 }

@@ -17,14 +17,17 @@ import {
  * recently picked instance that is still present.
  */
 export function createRoundRobin({ random }: PolicyOptions): Policy {
-  let current = new RoundRobinPicker([], 0);
+  let currentPicker = new RoundRobinPicker([], 0);
   return {
     createPicker(endpoints) {
-      const usable = filterPositiveWeight(endpoints);
-      const next = current.findResumeIndex(usable);
-      const needsRandomStart = next < 0 && usable.length > 0;
-      current = new RoundRobinPicker(usable, needsRandomStart ? random.below(usable.length) : next);
-      return current;
+      const usableEndpoints = filterPositiveWeight(endpoints);
+      const nextIndex = currentPicker.findResumeIndex(usableEndpoints);
+      const needsRandomStart = nextIndex < 0 && usableEndpoints.length > 0;
+      currentPicker = new RoundRobinPicker(
+        usableEndpoints,
+        needsRandomStart ? random.below(usableEndpoints.length) : nextIndex,
+      );
+      return currentPicker;
     },
   };
 }
@@ -33,9 +36,9 @@ class RoundRobinPicker implements Picker {
   readonly #endpoints: readonly WeightedEndpoint[];
   #next: number;
 
-  constructor(endpoints: readonly WeightedEndpoint[], next: number) {
+  constructor(endpoints: readonly WeightedEndpoint[], nextIndex: number) {
     this.#endpoints = endpoints;
-    this.#next = next;
+    this.#next = nextIndex;
   }
 
   pick(request?: PickRequest): WeightedEndpoint | undefined {
@@ -93,14 +96,15 @@ interface ScheduleOffset {
  */
 export function createWeightedRoundRobin({ random }: PolicyOptions): Policy {
   const offsets = new ScheduleOffsets(random);
-  let current: ReturnType<typeof createWeightedRoundRobinPicker> | undefined;
+  let currentPicker: ReturnType<typeof createWeightedRoundRobinPicker> | undefined;
   return {
     createPicker(endpoints) {
-      current?.save();
-      const usable = filterPositiveWeight(endpoints);
-      if (!usable.some((endpoint) => offsets.has(endpoint))) offsets.initialize(usable);
-      current = createWeightedRoundRobinPicker(usable, offsets);
-      return current;
+      currentPicker?.save();
+      const usableEndpoints = filterPositiveWeight(endpoints);
+      if (!usableEndpoints.some((endpoint) => offsets.has(endpoint)))
+        offsets.initialize(usableEndpoints);
+      currentPicker = createWeightedRoundRobinPicker(usableEndpoints, offsets);
+      return currentPicker;
     },
   };
 }
@@ -127,8 +131,8 @@ class ScheduleOffsets {
    */
   initialize(endpoints: readonly WeightedEndpoint[]): void {
     if (endpoints.length === 0) return;
-    const first = createAliasSampler(normalizeWeights(endpoints), this.#random)();
-    this.#byLoad.set(endpoints[first]!.load, { periods: 0 });
+    const firstIndex = createAliasSampler(normalizeWeights(endpoints), this.#random)();
+    this.#byLoad.set(endpoints[firstIndex]!.load, { periods: 0 });
   }
 
   getOrCreate({ load }: WeightedEndpoint): ScheduleOffset {
@@ -157,21 +161,22 @@ function createWeightedRoundRobinPicker(
   for (let position = (endpoints.length >> 1) - 1; position >= 0; position--)
     siftDown(heap, deadlines, position);
   /** Virtual time of the most recent pick. */
-  let now = 0;
+  let virtualTime = 0;
   /**
    * Returns the heap position of the earliest endpoint that is not excluded, or -1 if all are
    * excluded.
    */
   const findEarliestEligible = (exclusion: Exclusion): number => {
-    let earliest = -1;
+    let earliestPosition = -1;
     for (let position = 0; position < heap.length; position++) {
       const index = heap[position]!;
-      if (earliest >= 0 && deadlines[index]! >= deadlines[heap[earliest]!]!) continue;
+      if (earliestPosition >= 0 && deadlines[index]! >= deadlines[heap[earliestPosition]!]!)
+        continue;
       if (isExcluded(endpoints[index]!, exclusion)) continue;
       if (position === 0) return 0;
-      earliest = position;
+      earliestPosition = position;
     }
-    return earliest;
+    return earliestPosition;
   };
   return {
     pick(request?: PickRequest): WeightedEndpoint | undefined {
@@ -181,8 +186,8 @@ function createWeightedRoundRobinPicker(
       if (index === undefined) return undefined;
       // An endpoint that was excluded has missed its deadlines. Schedule it from now, so that it
       // does not catch up in a burst.
-      now = Math.max(now, deadlines[index]!);
-      deadlines[index] = now + 1 / weights[index]!;
+      virtualTime = Math.max(virtualTime, deadlines[index]!);
+      deadlines[index] = virtualTime + 1 / weights[index]!;
       siftDown(heap, deadlines, position);
       return endpoints[index];
     },
@@ -192,7 +197,7 @@ function createWeightedRoundRobinPicker(
      */
     save(): void {
       for (const [index, offset] of endpointOffsets.entries())
-        offset.periods = Math.max(0, (deadlines[index]! - now) * weights[index]!);
+        offset.periods = Math.max(0, (deadlines[index]! - virtualTime) * weights[index]!);
     },
   };
 }
@@ -201,12 +206,20 @@ function siftDown(heap: Int32Array, deadlines: Float64Array, start: number): voi
   const index = heap[start]!;
   const deadline = deadlines[index]!;
   let position = start;
-  for (let child = 2 * position + 1; child < heap.length; child = 2 * position + 1) {
-    const right = child + 1;
-    if (right < heap.length && deadlines[heap[right]!]! < deadlines[heap[child]!]!) child = right;
-    if (deadlines[heap[child]!]! >= deadline) break;
-    heap[position] = heap[child]!;
-    position = child;
+  for (
+    let childPosition = 2 * position + 1;
+    childPosition < heap.length;
+    childPosition = 2 * position + 1
+  ) {
+    const rightChildPosition = childPosition + 1;
+    if (
+      rightChildPosition < heap.length &&
+      deadlines[heap[rightChildPosition]!]! < deadlines[heap[childPosition]!]!
+    )
+      childPosition = rightChildPosition;
+    if (deadlines[heap[childPosition]!]! >= deadline) break;
+    heap[position] = heap[childPosition]!;
+    position = childPosition;
   }
   heap[position] = index;
 }

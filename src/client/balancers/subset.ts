@@ -74,14 +74,14 @@ interface SubsetEntry extends Required<Pick<Candidate, 'representedCount' | 'isS
  * healthy endpoints, or the full length if too few are healthy.
  */
 function findHealthyPrefixLength(
-  wanted: number,
+  requiredCount: number,
   rankedIndexes: readonly number[],
   candidates: readonly Candidate[],
 ): number {
   let healthyCount = 0;
   for (let i = 0; i < rankedIndexes.length; i++) {
     if (isLocallyHealthy(candidates[rankedIndexes[i]!]!)) healthyCount++;
-    if (healthyCount >= wanted) return i + 1;
+    if (healthyCount >= requiredCount) return i + 1;
   }
   return rankedIndexes.length;
 }
@@ -113,9 +113,9 @@ function partitionCandidates(
  * expected cutoff first to avoid sorting the whole list.
  */
 function selectLowest(sortKeys: readonly number[], count: number): readonly number[] {
-  const limit = (2 * count * HASH_SPACE * INDEX_SPACE) / sortKeys.length;
-  const belowCutoff = sortKeys.filter((sortKey) => sortKey < limit);
-  return (belowCutoff.length < count ? [...sortKeys] : belowCutoff)
+  const cutoff = (2 * count * HASH_SPACE * INDEX_SPACE) / sortKeys.length;
+  const keysBelowCutoff = sortKeys.filter((sortKey) => sortKey < cutoff);
+  return (keysBelowCutoff.length < count ? [...sortKeys] : keysBelowCutoff)
     .sort((a, b) => a - b)
     .slice(0, count);
 }

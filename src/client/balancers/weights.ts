@@ -18,29 +18,29 @@ export function filterPositiveWeight(
   endpoints: readonly WeightedEndpoint[],
 ): readonly WeightedEndpoint[] {
   if (endpoints.every(({ weight }) => weight > 0)) return endpoints;
-  const usable = endpoints.filter(({ weight }) => weight > 0);
-  return usable.length > 0 ? usable : endpoints;
+  const usableEndpoints = endpoints.filter(({ weight }) => weight > 0);
+  return usableEndpoints.length > 0 ? usableEndpoints : endpoints;
 }
 
 /**
  * Returns the weights scaled so that all are positive and the largest is 1. The input must come
  * from `filterPositiveWeight`.
  */
-export function normalizeWeights(usable: readonly WeightedEndpoint[]): Float64Array {
-  const weights = new Float64Array(usable.length).fill(1);
-  const largest = getMaxWeight(usable);
-  if (largest === 0) return weights;
-  for (let i = 0; i < usable.length; i++) {
-    weights[i] = Math.min(1, Math.max(usable[i]!.weight / largest, 1 / RATIO_MAX));
+export function normalizeWeights(usableEndpoints: readonly WeightedEndpoint[]): Float64Array {
+  const weights = new Float64Array(usableEndpoints.length).fill(1);
+  const maxWeight = getMaxWeight(usableEndpoints);
+  if (maxWeight === 0) return weights;
+  for (let i = 0; i < usableEndpoints.length; i++) {
+    weights[i] = Math.min(1, Math.max(usableEndpoints[i]!.weight / maxWeight, 1 / RATIO_MAX));
   }
   return weights;
 }
 
 /** Returns the largest weight, capped to a finite value, or 0 if no weight is positive. */
 export function getMaxWeight(endpoints: readonly WeightedEndpoint[]): number {
-  let largest = 0;
-  for (const { weight } of endpoints) if (weight > largest) largest = weight;
-  return Math.min(largest, Number.MAX_SAFE_INTEGER);
+  let maxWeight = 0;
+  for (const { weight } of endpoints) if (weight > maxWeight) maxWeight = weight;
+  return Math.min(maxWeight, Number.MAX_SAFE_INTEGER);
 }
 
 export function areEqual(weights: Float64Array): boolean {
@@ -70,16 +70,17 @@ function buildAliasTable(weights: Float64Array) {
   const shares = weights.map((weight) => (weight * weights.length) / total);
   const thresholds = new Uint32Array(weights.length).fill(SCALE);
   const aliases = Int32Array.from(weights, (_, i) => i);
-  const small: number[] = [];
-  const large: number[] = [];
-  for (let i = 0; i < shares.length; i++) (shares[i]! < 1 ? small : large).push(i);
-  while (small.length > 0 && large.length > 0) {
-    const smallIndex = small.pop()!;
-    const largeIndex = large.pop()!;
+  const underfullColumns: number[] = [];
+  const overfullColumns: number[] = [];
+  for (let i = 0; i < shares.length; i++)
+    (shares[i]! < 1 ? underfullColumns : overfullColumns).push(i);
+  while (underfullColumns.length > 0 && overfullColumns.length > 0) {
+    const smallIndex = underfullColumns.pop()!;
+    const largeIndex = overfullColumns.pop()!;
     thresholds[smallIndex] = Math.max(1, Math.round(shares[smallIndex]! * SCALE));
     aliases[smallIndex] = largeIndex;
     shares[largeIndex] = shares[largeIndex]! + shares[smallIndex]! - 1;
-    (shares[largeIndex]! < 1 ? small : large).push(largeIndex);
+    (shares[largeIndex]! < 1 ? underfullColumns : overfullColumns).push(largeIndex);
   }
   return { thresholds, aliases };
 }

@@ -62,7 +62,7 @@ export interface ChannelStream {
 }
 
 export interface StreamHandler {
-  onFrame(onFrame: StreamResponse): void;
+  onFrame(frame: StreamResponse): void;
   onDrain(): void;
   /** Called once when the member or the network ends the stream. Never called after `close`. */
   onEnd(error: RollcallError): void;

@@ -89,11 +89,11 @@ export class Endpoints {
    * endpoints are always kept.
    */
   updateDiscovered(endpoints: readonly string[]): void {
-    const discovered = new Set(endpoints.filter(this.#isAllowed));
+    const discoveredEndpoints = new Set(endpoints.filter(this.#isAllowed));
     for (const { endpoint, isConfigured } of this.#records.values()) {
-      if (!isConfigured && !discovered.has(endpoint)) this.#records.delete(endpoint);
+      if (!isConfigured && !discoveredEndpoints.has(endpoint)) this.#records.delete(endpoint);
     }
-    for (const endpoint of discovered) this.#add(endpoint, false);
+    for (const endpoint of discoveredEndpoints) this.#add(endpoint, false);
   }
 
   /** Records the cluster epoch that the member at `endpoint` reported. */
@@ -122,13 +122,14 @@ export class Endpoints {
   markForeign(
     currentEpoch: ClusterEpoch,
   ): { readonly endpoint: string; readonly history: ClusterEpoch }[] {
-    const newlyForeign = [];
+    const newlyForeignEndpoints = [];
     for (const record of this.#records.values()) {
       const { endpoint, history, isForeign } = record;
       record.isForeign = history !== undefined && !isSameEpoch(history, currentEpoch);
-      if (record.isForeign && !isForeign) newlyForeign.push({ endpoint, history: history! });
+      if (record.isForeign && !isForeign)
+        newlyForeignEndpoints.push({ endpoint, history: history! });
     }
-    return newlyForeign;
+    return newlyForeignEndpoints;
   }
 
   /**
@@ -137,15 +138,15 @@ export class Endpoints {
    * once the cluster has been unreachable for longer than a normal outage.
    */
   isEpochGone(currentEpoch: ClusterEpoch, endpoint: string, unreachableMs: number): boolean {
-    const others = [...this.#records.values()].filter(
+    const otherRecords = [...this.#records.values()].filter(
       (candidate) => candidate.endpoint !== endpoint,
     );
     const hasOtherEpoch = ({ history }: EndpointRecord): boolean =>
       history !== undefined && !isSameEpoch(history, currentEpoch);
-    if (others.every(hasOtherEpoch)) return true;
+    if (otherRecords.every(hasOtherEpoch)) return true;
     const isForeign = this.#records.get(endpoint)?.isForeign === true;
     if (unreachableMs < (isForeign ? SESSION_TIMEOUT_MS_MAX : RESTART_MS_MAX)) return false;
-    return others.every((candidate) => candidate.failures > 0 || hasOtherEpoch(candidate));
+    return otherRecords.every((candidate) => candidate.failures > 0 || hasOtherEpoch(candidate));
   }
 
   recordSuccess(endpoint: string): void {
@@ -177,12 +178,12 @@ export class Endpoints {
    * restarted member would get no clients until the others failed.
    */
   chooseStandby(endpoint: string, nowMs: number) {
-    const others = [...this.#records.values()].filter(
+    const otherRecords = [...this.#records.values()].filter(
       (candidate) => candidate.endpoint !== endpoint,
     );
     const isHealthy = ({ failures, failedAtMs }: EndpointRecord) =>
       failures === 0 || nowMs - failedAtMs >= FAILURE_COOLDOWN_MS;
-    return this.#choose(others, nowMs, isHealthy);
+    return this.#choose(otherRecords, nowMs, isHealthy);
   }
 
   #choose(
@@ -191,15 +192,22 @@ export class Endpoints {
     isHealthy: (record: EndpointRecord) => boolean,
   ) {
     if (candidates.length === 0) return undefined;
-    const available = candidates.filter(({ backoffUntilMs }) => backoffUntilMs <= nowMs);
-    if (available.length === 0) {
-      const soonest = candidates.reduce((a, b) => (b.backoffUntilMs < a.backoffUntilMs ? b : a));
-      return { endpoint: soonest.endpoint, waitMs: soonest.backoffUntilMs - nowMs };
+    const availableRecords = candidates.filter(({ backoffUntilMs }) => backoffUntilMs <= nowMs);
+    if (availableRecords.length === 0) {
+      const soonestRecord = candidates.reduce((a, b) =>
+        b.backoffUntilMs < a.backoffUntilMs ? b : a,
+      );
+      return { endpoint: soonestRecord.endpoint, waitMs: soonestRecord.backoffUntilMs - nowMs };
     }
-    const healthy = available.filter(isHealthy);
-    if (healthy.length > 0)
-      return { endpoint: healthy[this.#random.below(healthy.length)]!.endpoint, waitMs: 0 };
-    const leastRecentlyFailed = available.reduce((a, b) => (b.failedAtMs < a.failedAtMs ? b : a));
+    const healthyRecords = availableRecords.filter(isHealthy);
+    if (healthyRecords.length > 0)
+      return {
+        endpoint: healthyRecords[this.#random.below(healthyRecords.length)]!.endpoint,
+        waitMs: 0,
+      };
+    const leastRecentlyFailed = availableRecords.reduce((a, b) =>
+      b.failedAtMs < a.failedAtMs ? b : a,
+    );
     return { endpoint: leastRecentlyFailed.endpoint, waitMs: 0 };
   }
 

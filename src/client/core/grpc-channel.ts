@@ -85,8 +85,8 @@ type HeaderDecorator = (metadata: Metadata) => Metadata;
  * grpc-js would create an unneeded DNS resolver for each connection.
  */
 function toGrpcTarget(endpoint: string): string {
-  const family = isIP(extractHost(endpoint));
-  return family === 0 ? endpoint : `ipv${family}:${endpoint}`;
+  const ipVersion = isIP(extractHost(endpoint));
+  return ipVersion === 0 ? endpoint : `ipv${ipVersion}:${endpoint}`;
 }
 
 class GrpcChannel implements Channel {
@@ -252,7 +252,7 @@ class GrpcChannel implements Channel {
 
 function wrapStream(call: SessionCall, endpoint: string, handler: StreamHandler): ChannelStream {
   let isClosed = false;
-  const end = (createError: () => RollcallError): void => {
+  const endStream = (createError: () => RollcallError): void => {
     if (isClosed) return;
     isClosed = true;
     handler.onEnd(withoutStackTraces(createError));
@@ -263,8 +263,8 @@ function wrapStream(call: SessionCall, endpoint: string, handler: StreamHandler)
   call.on('drain', () => {
     if (!isClosed) handler.onDrain();
   });
-  call.on('error', (error: ServiceError) => end(() => toStreamError(error, endpoint)));
-  call.on('end', () => end(() => streamEndedError(endpoint)));
+  call.on('error', (error: ServiceError) => endStream(() => toStreamError(error, endpoint)));
+  call.on('end', () => endStream(() => streamEndedError(endpoint)));
   return {
     send: (frame) => isClosed || call.write(frame),
     close() {

@@ -189,11 +189,18 @@ export class MemberConnections {
   }
 
   describe(): ClientDescription['endpoints'] {
-    const [current, standby] = [this.#active, this.#standby].map((link) => link?.channel.endpoint);
+    const [activeEndpoint, standbyEndpoint] = [this.#active, this.#standby].map(
+      (link) => link?.channel.endpoint,
+    );
     return this.#options.endpoints.describe().map(({ endpoint, isFailing, lastError }) => {
       const inactiveUse = isFailing ? 'failing' : 'idle';
-      const use = endpoint === current ? 'current' : endpoint === standby ? 'standby' : inactiveUse;
-      return { endpoint, use, lastError };
+      const endpointUse =
+        endpoint === activeEndpoint
+          ? 'current'
+          : endpoint === standbyEndpoint
+            ? 'standby'
+            : inactiveUse;
+      return { endpoint, use: endpointUse, lastError };
     });
   }
 
@@ -312,14 +319,14 @@ export class MemberConnections {
   }
 
   /** Swaps the active and standby connections, both of which are healthy, to rebalance clients. */
-  #swapWithStandby(current: MemberLink, standbyLink: MemberLink): void {
+  #swapWithStandby(activeLink: MemberLink, standbyLink: MemberLink): void {
     this.cluster.recordContact(this.#options.time.nowMs());
     this.#active = standbyLink;
-    this.#standby = current;
-    current.firstResponseAtMs = undefined;
+    this.#standby = activeLink;
+    activeLink.firstResponseAtMs = undefined;
     const { endpoint } = standbyLink.channel;
     this.#options.log.info({ endpoint }, 'moved to a member with fewer clients');
-    for (const listener of [...this.#listeners]) listener(current.channel, true);
+    for (const listener of [...this.#listeners]) listener(activeLink.channel, true);
   }
 
   close(): void {
@@ -356,9 +363,9 @@ export class MemberConnections {
   }
 
   #dialNext(nowMs: number): MemberLink | number {
-    const choice = this.#options.endpoints.choose(nowMs);
-    if (choice === undefined) return Number.POSITIVE_INFINITY;
-    return choice.waitMs > 0 ? choice.waitMs : this.#dial(choice.endpoint);
+    const nextEndpoint = this.#options.endpoints.choose(nowMs);
+    if (nextEndpoint === undefined) return Number.POSITIVE_INFINITY;
+    return nextEndpoint.waitMs > 0 ? nextEndpoint.waitMs : this.#dial(nextEndpoint.endpoint);
   }
 
   #dial(endpoint: string): MemberLink {
@@ -457,12 +464,16 @@ export class MemberConnections {
    * client count.
    */
   async #rebalance(standbyLink: MemberLink, standbyClients: number): Promise<void> {
-    const current = this.#active;
-    if (current?.firstResponseAtMs === undefined) return;
-    const shouldMove = await shouldRebalance(current.channel, standbyClients, this.#options.random);
+    const activeLink = this.#active;
+    if (activeLink?.firstResponseAtMs === undefined) return;
+    const shouldMove = await shouldRebalance(
+      activeLink.channel,
+      standbyClients,
+      this.#options.random,
+    );
     const isUnchanged =
-      current === this.#active && standbyLink === this.#standby && standbyLink.isConnected;
-    if (shouldMove && isUnchanged) this.#swapWithStandby(current, standbyLink);
+      activeLink === this.#active && standbyLink === this.#standby && standbyLink.isConnected;
+    if (shouldMove && isUnchanged) this.#swapWithStandby(activeLink, standbyLink);
   }
 
   #onStandbyStatus(link: MemberLink, clients: number): void {
@@ -477,11 +488,11 @@ export class MemberConnections {
 
   /** Abandons the active dial if the hedged second connection was established first. */
   #preferFasterDial(link: MemberLink): void {
-    const current = this.#active;
-    if (link !== this.#standby || current === undefined || current.isConnected) return;
+    const activeLink = this.#active;
+    if (link !== this.#standby || activeLink === undefined || activeLink.isConnected) return;
     this.abandon(
-      current.channel,
-      connectionLostError(current.channel.endpoint, 'timed out while connecting'),
+      activeLink.channel,
+      connectionLostError(activeLink.channel.endpoint, 'timed out while connecting'),
     );
   }
 
@@ -502,14 +513,14 @@ export class MemberConnections {
    * already exists.
    */
   #getPendingStandby(): PendingStandby | undefined {
-    const current = this.#active;
-    if (this.#standby !== undefined || current === undefined) return undefined;
+    const activeLink = this.#active;
+    if (this.#standby !== undefined || activeLink === undefined) return undefined;
     const canDefer = !this.#isStandbyUrgent && this.#standbyDeferrals < STANDBY_DEFERRALS_MAX;
-    if (current.isConnected && this.isClusterVerified)
-      return { current, dueMs: this.#standbyDueMs, canDefer };
-    const isNeededNow = current.isConnected && this.#clusterCheck?.isInconclusive === true;
-    const dueMs = isNeededNow ? Number.NEGATIVE_INFINITY : current.sinceMs + this.#hedgeDelayMs;
-    return { current, dueMs, canDefer: false };
+    if (activeLink.isConnected && this.isClusterVerified)
+      return { current: activeLink, dueMs: this.#standbyDueMs, canDefer };
+    const isNeededNow = activeLink.isConnected && this.#clusterCheck?.isInconclusive === true;
+    const dueMs = isNeededNow ? Number.NEGATIVE_INFINITY : activeLink.sinceMs + this.#hedgeDelayMs;
+    return { current: activeLink, dueMs, canDefer: false };
   }
 
   /**
@@ -544,15 +555,16 @@ export class MemberConnections {
     this.#ensureStandby();
   }
 
-  #dialStandby(current: MemberLink, nowMs: number): void {
+  #dialStandby(activeLink: MemberLink, nowMs: number): void {
     this.#standbyDeferrals = 0;
     // Refresh the member list while opening the standby connection rather than at failover, when
     // all clients of a dead member would ask at the same moment.
-    if (current.firstResponseAtMs !== undefined) this.#pollMembers(current);
-    const choice = this.#options.endpoints.chooseStandby(current.channel.endpoint, nowMs);
-    if (choice?.waitMs === 0) this.#standby = this.#dial(choice.endpoint);
+    if (activeLink.firstResponseAtMs !== undefined) this.#pollMembers(activeLink);
+    const nextEndpoint = this.#options.endpoints.chooseStandby(activeLink.channel.endpoint, nowMs);
+    if (nextEndpoint?.waitMs === 0) this.#standby = this.#dial(nextEndpoint.endpoint);
     else this.#clusterCheck?.markNoMoreEndpoints();
-    if (choice !== undefined && choice.waitMs > 0) this.#timer.fireBy(nowMs + choice.waitMs);
+    if (nextEndpoint !== undefined && nextEndpoint.waitMs > 0)
+      this.#timer.fireBy(nowMs + nextEndpoint.waitMs);
   }
 
   #pollMembers({ channel }: MemberLink): void {
@@ -611,7 +623,7 @@ const RANDOM_RESOLUTION = 1_000_000;
  * load. If the active member responds slowly, the client stays, because moving would add load.
  */
 export async function shouldRebalance(
-  current: Channel,
+  activeChannel: Channel,
   standbyClients: number,
   random: Random,
 ): Promise<boolean> {
@@ -620,7 +632,7 @@ export async function shouldRebalance(
   const randomFraction = random.below(RANDOM_RESOLUTION) / RANDOM_RESOLUTION;
   if (randomFraction < 1 / 2) return false;
   const callOptions = { timeoutMs: CLIENT_COUNT_TIMEOUT_MS };
-  const status = await current
+  const status = await activeChannel
     .callUnary(services.Cluster.Status, {}, callOptions)
     .catch(() => undefined);
   const activeClients = status?.clients ?? 0;

@@ -232,10 +232,8 @@ export class PathPrefix {
     return path === this.#root ? ROOT : path.slice(this.#root.length);
   }
 
-  toClientNode(toClientNode: TreeNode): TreeNode {
-    return this.isEmpty
-      ? toClientNode
-      : { ...toClientNode, path: this.toClientPath(toClientNode.path) };
+  toClientNode(node: TreeNode): TreeNode {
+    return this.isEmpty ? node : { ...node, path: this.toClientPath(node.path) };
   }
 }
 

@@ -171,8 +171,8 @@ export class Outbox {
    * isolate the cause. Returns an operation once it has repeatedly broken the stream on its own.
    */
   isolatePoisonOperation(): Operation | undefined {
-    const toResend = [...this.#inFlight.values()].filter(isUnfinished);
-    this.#serialSendsLeft = Math.max(this.#serialSendsLeft, toResend.length);
+    const operationsToResend = [...this.#inFlight.values()].filter(isUnfinished);
+    this.#serialSendsLeft = Math.max(this.#serialSendsLeft, operationsToResend.length);
     if (this.#inFlight.size !== 1) return undefined;
     const [operation] = this.#inFlight.values();
     operation!.streamBreakCount++;
@@ -229,7 +229,6 @@ export class Outbox {
     return sequencedWrites;
   }
 
-
   nextDueMs(): number {
     return this.#deadlines.nextDueMs();
   }
@@ -266,8 +265,9 @@ export class Outbox {
   }
 
   giveUpAll(errorFactory: ErrorFactory): void {
-    const error = memoizeByOutcome(errorFactory);
-    for (const operation of this.#getUnfinished()) this.giveUp(operation, error(operation.outcome));
+    const getError = memoizeByOutcome(errorFactory);
+    for (const operation of this.#getUnfinished())
+      this.giveUp(operation, getError(operation.outcome));
   }
 
   settle(operation: Operation, response: wire.OperationResponse): void {
@@ -335,11 +335,11 @@ export class Outbox {
   }
 
   endAll(error: RollcallError): void {
-    const remaining = this.#getUnfinished();
-    for (const operation of remaining) operation.isDone = true;
+    const unfinishedOperations = this.#getUnfinished();
+    for (const operation of unfinishedOperations) operation.isDone = true;
     this.#inFlight.clear();
     this.#advanceHead();
-    this.#failAll(remaining, error);
+    this.#failAll(unfinishedOperations, error);
   }
 
   #failAll(operations: readonly Operation[], error: RollcallError): void {
@@ -352,7 +352,6 @@ export class Outbox {
       operation.fail(errorFactory(operation.outcome));
     }
   }
-
 
   #getUnfinished(): Operation[] {
     return this.#operations.slice(this.#head).filter(isUnfinished);
@@ -435,12 +434,12 @@ export class Outbox {
    */
   #sweep(): void {
     this.#completedOutOfOrder = 0;
-    const sent = this.#operations.slice(this.#head, this.#cursor).filter(mustRetain);
-    const unsent = this.#operations.slice(this.#cursor);
-    for (const item of unsent) if (!mustRetain(item)) this.#queuedBytes -= item.bytes;
-    this.#operations = [...sent, ...unsent.filter(mustRetain)];
+    const sentOperations = this.#operations.slice(this.#head, this.#cursor).filter(mustRetain);
+    const unsentOperations = this.#operations.slice(this.#cursor);
+    for (const item of unsentOperations) if (!mustRetain(item)) this.#queuedBytes -= item.bytes;
+    this.#operations = [...sentOperations, ...unsentOperations.filter(mustRetain)];
     this.#head = 0;
-    this.#cursor = sent.length;
+    this.#cursor = sentOperations.length;
   }
 
   /** Finds an operation's index by binary search. The array is sorted by `order`. */
@@ -533,24 +532,24 @@ export class DeadlineQueue<T extends DeadlineEntry> {
 
   /** Returns the earliest deadline, or Infinity if there is none. */
   nextDueMs(): number {
-    let next = Number.POSITIVE_INFINITY;
+    let earliestDueMs = Number.POSITIVE_INFINITY;
     for (const { first } of this.#lists.values()) {
-      if (first !== undefined && first.dueMs < next) next = first.dueMs;
+      if (first !== undefined && first.dueMs < earliestDueMs) earliestDueMs = first.dueMs;
     }
-    return next;
+    return earliestDueMs;
   }
 
   takeDue(nowMs: number): T[] {
-    const due: T[] = [];
+    const dueItems: T[] = [];
     for (const [timeoutMs, list] of this.#lists) {
       while (list.first !== undefined && list.first.dueMs <= nowMs) {
         const item = list.first as T;
         this.remove(item);
-        due.push(item);
+        dueItems.push(item);
       }
       if (list.first === undefined) this.#lists.delete(timeoutMs);
     }
-    return due;
+    return dueItems;
   }
 
   #getOrCreateList(timeoutMs: number): DeadlineList {

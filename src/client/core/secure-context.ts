@@ -23,7 +23,7 @@ type PemTexts = Readonly<Record<'ca' | 'certificate' | 'key', string | undefined
  */
 export function createReloadingContext(tls: TlsOptions, log: ClientLogger): () => SecureContext {
   let pemTexts = readPemTexts(tls);
-  let current = buildSecureContext(pemTexts, tls);
+  let currentContext = buildSecureContext(pemTexts, tls);
   return () => {
     try {
       const latestTexts = readPemTexts(tls);
@@ -33,13 +33,13 @@ export function createReloadingContext(tls: TlsOptions, log: ClientLogger): () =
         latestTexts.certificate === certificate &&
         latestTexts.key === key
       )
-        return current;
-      current = buildSecureContext(latestTexts, tls);
+        return currentContext;
+      currentContext = buildSecureContext(latestTexts, tls);
       pemTexts = latestTexts;
     } catch (error) {
       log.warn({ error }, 'failed to reload the TLS files; keeping the previous certificates');
     }
-    return current;
+    return currentContext;
   };
 }
 

@@ -25,7 +25,7 @@ const LEADERLESS_FAILOVER = { graceMs: 1_000, intervalMs: 3_000 };
 const UNRESPONSIVE_FAILOVER = { graceMs: 0, intervalMs: 1_000 };
 
 export interface SessionStreamListener {
-  onItem(onItem: wire.StreamItem): void;
+  onItem(item: wire.StreamItem): void;
   onFrameDone(): void;
   onDrain(): void;
   /** Called when one side could not process a message from the other. `onDisconnected` follows. */
@@ -192,8 +192,8 @@ export class SessionStream {
       if (isConnected) this.#silenceTimeout.lastExpiredAtMs = nowMs;
       this.#abandonUnresponsive(openStream);
     } else if (isConnected) {
-      const isSilent = (otherMs: number): boolean =>
-        this.#silenceTimeout.isExceeded(openStream.silenceMs, otherMs, this.#time.nowMs());
+      const isSilent = (standbyLatencyMs: number): boolean =>
+        this.#silenceTimeout.isExceeded(openStream.silenceMs, standbyLatencyMs, this.#time.nowMs());
       if (isSilent(0))
         this.#unresponsiveFailover.run(isSilent, () => this.#abandonUnresponsive(openStream));
     }
@@ -208,10 +208,10 @@ export class SessionStream {
     const openStream = this.#openStream;
     if (openStream?.leaderlessAtMs === undefined) return;
     const { channel } = openStream;
-    const isWorseThanStandby = (otherMs: number): boolean => {
+    const isWorseThanStandby = (standbyLatencyMs: number): boolean => {
       const leaderlessMs =
         this.#time.nowMs() - (openStream.leaderlessAtMs ?? Number.POSITIVE_INFINITY);
-      return openStream === this.#openStream && isMuchSlowerThan(leaderlessMs, otherMs);
+      return openStream === this.#openStream && isMuchSlowerThan(leaderlessMs, standbyLatencyMs);
     };
     this.#leaderlessFailover.run(isWorseThanStandby, () =>
       this.#links.abandon(channel, connectionLostError(channel.endpoint, 'has no leader')),
@@ -370,8 +370,8 @@ const TYPICAL_SILENCE_TTL_MS = 10_000;
  * `standbyLatencyMs`. If all members are intermittently slow, a failover only restarts the pending
  * requests and soon leads to another.
  */
-function isMuchSlowerThan(delayMs: number, otherMs: number): boolean {
-  return delayMs >= SLOWNESS_FACTOR * otherMs;
+function isMuchSlowerThan(delayMs: number, standbyLatencyMs: number): boolean {
+  return delayMs >= SLOWNESS_FACTOR * standbyLatencyMs;
 }
 
 /** Adaptive timeout that decides how long to stay with an unresponsive member. */
@@ -396,9 +396,12 @@ class SilenceTimeout {
    * Returns true if the member has been unresponsive for much longer than both the standby member's
    * response time and its own recent response delays.
    */
-  isExceeded(silenceMs: number, otherMs: number, nowMs: number): boolean {
+  isExceeded(silenceMs: number, standbyLatencyMs: number, nowMs: number): boolean {
     const typicalMs = nowMs - this.#typicalAtMs < TYPICAL_SILENCE_TTL_MS ? this.#typicalMs : 0;
-    return silenceMs >= SILENCE_MS_MAX && isMuchSlowerThan(silenceMs, Math.max(otherMs, typicalMs));
+    return (
+      silenceMs >= SILENCE_MS_MAX &&
+      isMuchSlowerThan(silenceMs, Math.max(standbyLatencyMs, typicalMs))
+    );
   }
 
   /** Records how long the member took to respond, as a baseline for normal delays. */

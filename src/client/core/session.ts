@@ -98,10 +98,10 @@ export class SessionStateTracker {
     return this.#touchCount;
   }
 
-  onTouchAcked(number: number, nowMs: number): void {
-    const ackedTouch = this.#pendingTouches.find((touch) => touch.number === number);
+  onTouchAcked(touchNumber: number, nowMs: number): void {
+    const ackedTouch = this.#pendingTouches.find((touch) => touch.number === touchNumber);
     if (ackedTouch === undefined) return;
-    this.#pendingTouches = this.#pendingTouches.filter((touch) => touch.number > number);
+    this.#pendingTouches = this.#pendingTouches.filter((touch) => touch.number > touchNumber);
     this.#recordAck(ackedTouch.sentAtMs, nowMs);
   }
 
@@ -323,8 +323,8 @@ export class SessionManager {
     return nowMs >= this.#tracker.touchDueMs ? this.#tracker.sendTouch(nowMs) : 0;
   }
 
-  onTouchAcked(number: number, nowMs: number): void {
-    this.#tracker?.onTouchAcked(number, nowMs);
+  onTouchAcked(touchNumber: number, nowMs: number): void {
+    this.#tracker?.onTouchAcked(touchNumber, nowMs);
     if (this.#tracker !== undefined) this.state.set(this.#tracker.state);
   }
 

@@ -109,9 +109,9 @@ export class TreeCalls implements api.Tree {
       );
     const pendingResult =
       options?.parents === true ? this.#createWithParents(path, options, create) : create(options);
-    return this.#stripRootPrefix(pendingResult, (created) => ({
-      ...created,
-      path: this.#root.toClientPath(created.path),
+    return this.#stripRootPrefix(pendingResult, (createResult) => ({
+      ...createResult,
+      path: this.#root.toClientPath(createResult.path),
     }));
   }
 
@@ -131,15 +131,16 @@ export class TreeCalls implements api.Tree {
     checkOptions('put', options);
     const nextCallOptions = this.#shareDeadline(options);
     for (;;) {
-      const replaced = await this.set(path, data, nextCallOptions()).catch(
+      const setResult = await this.set(path, data, nextCallOptions()).catch(
         ignoreErrorCodes('NO_NODE'),
       );
-      if (replaced !== undefined) return replaced;
+      if (setResult !== undefined) return setResult;
       const createOptions = { ...nextCallOptions(), parents: true };
-      const created = await this.create(path, data, createOptions).catch(
+      const createResult = await this.create(path, data, createOptions).catch(
         ignoreErrorCodes('NODE_EXISTS'),
       );
-      if (created !== undefined) return { stat: created.stat, revision: created.revision };
+      if (createResult !== undefined)
+        return { stat: createResult.stat, revision: createResult.revision };
     }
   }
 
@@ -250,10 +251,10 @@ export class TreeCalls implements api.Tree {
     const createParent = (parent: string): Promise<unknown> =>
       this.#connection.call(planCreate(parent, '', {}), nextCallOptions());
     for (;;) {
-      const created = await create({ ...options, ...nextCallOptions() }).catch(
+      const createResult = await create({ ...options, ...nextCallOptions() }).catch(
         ignoreErrorCodes('NO_PARENT'),
       );
-      if (created !== undefined) return created;
+      if (createResult !== undefined) return createResult;
       await createRecursively(createParent, parentPath(this.#root.toFullPath(path))!);
     }
   }
@@ -356,8 +357,8 @@ function createMessage(
   data: api.Bytes | null,
   { kind = 'persistent', sequential = false, ttlMs = 0, acl = [] }: NodeOptions,
 ): Outgoing<wire.CreateRequest> & { readonly path: string; readonly data: Uint8Array } {
-  const rest = { kind: NODE_KINDS.indexOf(kind), sequential, ttlMs, acl };
-  return { path, ...toDataFields(data), ...rest };
+  const nodeOptions = { kind: NODE_KINDS.indexOf(kind), sequential, ttlMs, acl };
+  return { path, ...toDataFields(data), ...nodeOptions };
 }
 
 /** Returns the data fields of a request. `null` means null data, as opposed to empty data. */

@@ -79,8 +79,12 @@ export class UnaryCalls {
     checkRequest(call.method.validateRequest(call.request));
     if (signal?.aborted === true) throw abortedError(signal);
     const dueMs = this.#options.time.nowMs() + timeoutMs;
-    return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (limit) => {
-      const retryingCall = new RetryingUnaryCall(this.#options, call, { timeoutMs, dueMs, limit });
+    return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (deadlineSignal) => {
+      const retryingCall = new RetryingUnaryCall(this.#options, call, {
+        timeoutMs,
+        dueMs,
+        limit: deadlineSignal,
+      });
       try {
         return endpoint === undefined
           ? await retryingCall.sendToAnyMember()
@@ -257,7 +261,7 @@ class RetryingUnaryCall<Request, Response> {
    */
   async #waitForClusterCheck(channel: Channel): Promise<void> {
     const { clientState, time } = this.#options;
-    const { limit } = this.#deadline;
+    const { limit: deadlineSignal } = this.#deadline;
     // Enforce the connect timeout here. The first two dialed members may both hang, and nothing
     // else detects that while no call can be sent.
     const cancelConnectTimer = time.after(clientState.connectTimeoutMs, () => {
@@ -269,7 +273,10 @@ class RetryingUnaryCall<Request, Response> {
     });
     let listenerRemovers: (() => void)[] = [];
     await new Promise<void>((resolve, reject) => {
-      listenerRemovers = [clientState.onAbandon(() => resolve()), onAbort(limit, () => resolve())];
+      listenerRemovers = [
+        clientState.onAbandon(() => resolve()),
+        onAbort(deadlineSignal, () => resolve()),
+      ];
       clientState.onceClusterVerified((error) =>
         error === undefined ? resolve() : reject(this.#withCallOutcome(error)),
       );

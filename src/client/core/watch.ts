@@ -29,7 +29,7 @@ export interface WatchConnection {
 }
 
 export interface WatchListener {
-  onEvent(onEvent: api.WatchEvent): void;
+  onEvent(event: api.WatchEvent): void;
   /** Called when the watch is denied by access rules. The watch keeps retrying. */
   onDenied?(error: RollcallError): void;
   /**
@@ -509,14 +509,14 @@ export class WatchAssembler {
         resync: false,
       };
     }
-    const pending = this.#pendingSnapshot;
+    const pendingSnapshot = this.#pendingSnapshot;
     for (const { node, override } of nodes) {
       if (node === undefined) continue;
       const clientNode = this.#root.toClientNode(toTreeNode(node, override));
-      pending.nodes.set(clientNode.path, clientNode);
+      pendingSnapshot.nodes.set(clientNode.path, clientNode);
     }
-    pending.isComplete = complete;
-    pending.resync ||= resync;
+    pendingSnapshot.isComplete = complete;
+    pendingSnapshot.resync ||= resync;
     return this.#emitSnapshotIfCaughtUp(revision);
   }
 
@@ -525,11 +525,11 @@ export class WatchAssembler {
    * consumer. In that case it is held until the lagging member catches up.
    */
   #emitSnapshotIfCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
-    const pending = this.#pendingSnapshot;
-    if (pending?.isComplete !== true || revision < this.#revision) return [];
-    const resync = pending.resync || this.#isNextSnapshotResync;
-    const nodes = [...pending.nodes.values()];
-    if (pending.wasChanged) nodes.sort((a, b) => comparePaths(a.path, b.path));
+    const pendingSnapshot = this.#pendingSnapshot;
+    if (pendingSnapshot?.isComplete !== true || revision < this.#revision) return [];
+    const resync = pendingSnapshot.resync || this.#isNextSnapshotResync;
+    const nodes = [...pendingSnapshot.nodes.values()];
+    if (pendingSnapshot.wasChanged) nodes.sort((a, b) => comparePaths(a.path, b.path));
     this.#pendingSnapshot = undefined;
     this.#needsSnapshot = false;
     this.#isNextSnapshotResync = true;
@@ -542,11 +542,11 @@ export class WatchAssembler {
    * Applies changes to a pending snapshot that is still arriving or waiting for its member to catch
    * up.
    */
-  #applyToSnapshot(pending: PendingSnapshot, events: wire.Events): api.WatchEvent[] {
+  #applyToSnapshot(pendingSnapshot: PendingSnapshot, events: wire.Events): api.WatchEvent[] {
     for (const { type, path, node } of this.#toChanges(events)) {
-      if (type === 'deleted') pending.nodes.delete(path);
-      else pending.nodes.set(path, node);
-      pending.wasChanged = true;
+      if (type === 'deleted') pendingSnapshot.nodes.delete(path);
+      else pendingSnapshot.nodes.set(path, node);
+      pendingSnapshot.wasChanged = true;
     }
     return this.#emitSnapshotIfCaughtUp(events.revision);
   }

@@ -73,13 +73,13 @@ export function resolveBalancingConfig(
   zone: string,
 ): BalancingConfig {
   const { fields } = settings;
-  const topLevel = resolveNumbers('', TOP_LEVEL_RANGES, balancing as RawOptions, fields);
+  const topLevelSettings = resolveNumbers('', TOP_LEVEL_RANGES, balancing as RawOptions, fields);
   const policy = balancer ?? (isPolicyName(settings.policy) ? settings.policy : 'p2c');
   return {
     policy,
     zone: balancing.zone ?? zone,
-    ...topLevel,
-    subset: KEYED_POLICIES.includes(policy) ? 0 : topLevel.subset,
+    ...topLevelSettings,
+    subset: KEYED_POLICIES.includes(policy) ? 0 : topLevelSettings.subset,
     split: parseSplit(settings),
     failover: resolveFailover(balancing, fields),
     boundedLoad: resolveBoundedLoad(balancing, fields),
@@ -91,15 +91,14 @@ export function resolveBalancingConfig(
   };
 }
 
-
-function checkGroup(name: string, table: Ranges, options: object | false | undefined): void {
+function checkGroup(name: string, rangeTable: Ranges, options: object | false | undefined): void {
   if (options === undefined || options === false) return;
   checkObject(name, options);
-  checkNumbers(name, table, options as RawOptions);
+  checkNumbers(name, rangeTable, options as RawOptions);
 }
 
-function checkNumbers(name: string, table: Ranges, options: RawOptions): void {
-  for (const [key, range] of Object.entries<SettingRange>(table))
+function checkNumbers(name: string, rangeTable: Ranges, options: RawOptions): void {
+  for (const [key, range] of Object.entries<SettingRange>(rangeTable))
     checkNumber(`${name}.${key}`, options[key], range);
 }
 
@@ -118,17 +117,16 @@ function isValidFailover(failover: BalancingOptions['failover']): boolean {
   return isList && failover.every((role) => typeof role === 'string');
 }
 
-
 type SettingsFields = ServiceSettingsView['fields'];
 
 function resolveGroup<T>(
   name: string,
-  table: RangeTable<T>,
+  rangeTable: RangeTable<T>,
   options: object | false | undefined,
   fields: SettingsFields,
 ): T | undefined {
   if (options === false || (options === undefined && fields[name] === OFF)) return undefined;
-  return resolveNumbers(`${name}.`, table, (options ?? {}) as RawOptions, fields);
+  return resolveNumbers(`${name}.`, rangeTable, (options ?? {}) as RawOptions, fields);
 }
 
 /**
@@ -147,11 +145,11 @@ function resolveServiceBreaker(
 
 function resolveNumbers<T>(
   prefix: string,
-  table: RangeTable<T>,
+  rangeTable: RangeTable<T>,
   options: RawOptions,
   fields: SettingsFields,
 ): T {
-  const entries = Object.entries<SettingRange>(table).map(([key, range]) => {
+  const entries = Object.entries<SettingRange>(rangeTable).map(([key, range]) => {
     const value = options[key] ?? parseSetting(fields[prefix + key], range) ?? range[0];
     return [key, value] as const;
   });

@@ -149,9 +149,9 @@ export class LoadBalancer {
 
   /** Replaces the service's instance list, which must be in registration order. */
   setInstances(instances: readonly Instance[]): void {
-    const routable = instances.filter(isRoutable);
-    this.#candidates.replace(routable);
-    this.#health.setInstances(routable, this.nowMs());
+    const routableInstances = instances.filter(isRoutable);
+    this.#candidates.replace(routableInstances);
+    this.#health.setInstances(routableInstances, this.nowMs());
     this.#invalidatePickers();
     this.#armTimer();
   }
@@ -273,8 +273,8 @@ export class LoadBalancer {
     const { split } = this.#config;
     const isNew = split !== undefined && isNewVersion(instance, split);
     if (times.count === 0) {
-      const stage = split === undefined ? '' : getStageKey(split);
-      this.#deps.trackCalls({ id: instance.id, split: stage, isNew, times });
+      const splitKey = split === undefined ? '' : getStageKey(split);
+      this.#deps.trackCalls({ id: instance.id, split: splitKey, isNew, times });
     }
     const hasFailed = result === 'error';
     times.add(latencyMs, hasFailed, result === 'client_error');
@@ -324,8 +324,8 @@ export class LoadBalancer {
     }
     const keyParts = [role, Object.entries(tags ?? {}).sort(), [...excludedIds].sort(), isNew];
     const key = JSON.stringify(keyParts);
-    const cached = this.#pickerSets.get(key);
-    if (cached !== undefined) return cached;
+    const cachedPickerSet = this.#pickerSets.get(key);
+    if (cachedPickerSet !== undefined) return cachedPickerSet;
     const filter = { tags: role === undefined ? { ...tags } : { ...tags, role } };
     const pickerSet = this.#buildPickerSet(key, {
       filter,
@@ -378,22 +378,26 @@ export class LoadBalancer {
     const { subset, split } = this.#config;
     const allCandidates = this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
     const { instances } = this.#candidates;
-    const matching = filter
+    const matchingInstances = filter
       ? instances.filter((instance) => matchesFilter(instance, filter))
       : instances;
-    const { endpoints, sides } = route(matching, split);
-    const narrow = (routed: readonly Instance[]): readonly Candidate[] => {
-      const routedCandidates = filterCandidates(routed, allCandidates);
-      const eligible = excludedIds?.size
+    const { endpoints, sides } = route(matchingInstances, split);
+    const toEligibleCandidates = (routedInstances: readonly Instance[]): readonly Candidate[] => {
+      const routedCandidates = filterCandidates(routedInstances, allCandidates);
+      const eligibleCandidates = excludedIds?.size
         ? routedCandidates.filter(({ instance }) => !excludedIds.has(instance.id))
         : routedCandidates;
       return subset === 0
-        ? eligible
-        : selectSubset(eligible, this.#config, this.#deps.getSubsetSeed());
+        ? eligibleCandidates
+        : selectSubset(eligibleCandidates, this.#config, this.#deps.getSubsetSeed());
     };
-    if (sides === undefined) return selectCandidates(narrow(endpoints), this.#config);
-    if (!isNew) return selectCandidates(narrow(sides.old), this.#config);
-    return selectForNewVersion(narrow(sides.new), narrow(sides.old), this.#config);
+    if (sides === undefined) return selectCandidates(toEligibleCandidates(endpoints), this.#config);
+    if (!isNew) return selectCandidates(toEligibleCandidates(sides.old), this.#config);
+    return selectForNewVersion(
+      toEligibleCandidates(sides.new),
+      toEligibleCandidates(sides.old),
+      this.#config,
+    );
   }
 
   /**
@@ -541,7 +545,9 @@ class CallListeners {
     this.#listeners = [...this.#listeners, wrappedListener];
     return {
       [Symbol.dispose]: () => {
-        this.#listeners = this.#listeners.filter((existing) => existing !== wrappedListener);
+        this.#listeners = this.#listeners.filter(
+          (existingListener) => existingListener !== wrappedListener,
+        );
       },
     };
   }
@@ -585,7 +591,7 @@ class CandidateList {
   replace(instances: readonly Instance[]): void {
     const difference = diffInstanceLists(this.#instances, instances);
     const { start, before, after } = difference;
-    const changed = after.map((instance): Candidate => {
+    const changedCandidates = after.map((instance): Candidate => {
       const { id, weight } = instance;
       return {
         instance,
@@ -595,8 +601,8 @@ class CandidateList {
         isHalfOpen: false,
       };
     });
-    const tail = this.#all.slice(start + before.length);
-    this.#all = this.#all.slice(0, start).concat(changed, tail);
+    const trailingCandidates = this.#all.slice(start + before.length);
+    this.#all = this.#all.slice(0, start).concat(changedCandidates, trailingCandidates);
     this.#instances = instances;
     this.loads.pruneDeparted(difference);
   }
@@ -605,21 +611,21 @@ class CandidateList {
   withHealth(
     health: HealthTracker,
     nowMs: number,
-    avoided: ReadonlyMap<string, unknown>,
+    avoidedIds: ReadonlyMap<string, unknown>,
   ): readonly Candidate[] {
-    let updated: Candidate[] | undefined;
+    let updatedCandidates: Candidate[] | undefined;
     for (let index = 0; index < this.#all.length; index++) {
       const candidate = this.#all[index]!;
       const { id, weight: baseWeight } = candidate.instance;
       const weight = baseWeight * health.slowStartFactor(id, nowMs);
-      const isUsable = health.isUsable(id) && (avoided.size === 0 || !avoided.has(id));
+      const isUsable = health.isUsable(id) && (avoidedIds.size === 0 || !avoidedIds.has(id));
       const isHalfOpen = health.isHalfOpen(id);
       const hasSameHealth = isUsable === candidate.isUsable && isHalfOpen === candidate.isHalfOpen;
       if (hasSameHealth && Object.is(weight, candidate.weight)) continue;
-      updated ??= [...this.#all];
-      updated[index] = { ...candidate, weight, isUsable, isHalfOpen };
+      updatedCandidates ??= [...this.#all];
+      updatedCandidates[index] = { ...candidate, weight, isUsable, isHalfOpen };
     }
-    this.#all = updated ?? this.#all;
+    this.#all = updatedCandidates ?? this.#all;
     return this.#all;
   }
 }

@@ -98,8 +98,8 @@ export class CallStatsReporter {
     this.#newEntries = [];
     if (this.#pending.length === 0) return;
     this.#deps.sendReport(() => {
-      const { report, remaining } = assembleReport(this.#pending);
-      this.#pending = remaining;
+      const { report, remaining: remainingEntries } = assembleReport(this.#pending);
+      this.#pending = remainingEntries;
       return report;
     });
   }
@@ -119,23 +119,25 @@ function assembleReport(entries: readonly CallStatsEntry[]): {
   report: Report;
   remaining: readonly CallStatsEntry[];
 } {
-  const sorted = sortByCallCount(entries);
+  const sortedEntries = sortByCallCount(entries);
   const fullReport = new ReportBuilder();
-  if (sorted.every((entry) => fullReport.tryAdd(entry, 1))) {
+  if (sortedEntries.every((entry) => fullReport.tryAdd(entry, 1))) {
     const report = fullReport.build();
     for (const { times } of entries) times.clear();
     return { report, remaining: [] };
   }
   const builder = new ReportBuilder();
-  const overflow = sorted.filter((entry) => !builder.tryAdd(entry, INSTANCE_ROWS_FRACTION));
-  const reported = new Set(sorted);
-  for (const entry of overflow) reported.delete(entry);
-  const remaining = sortByCallCount(aggregateByService(overflow)).filter(
+  const overflowEntries = sortedEntries.filter(
+    (entry) => !builder.tryAdd(entry, INSTANCE_ROWS_FRACTION),
+  );
+  const reportedEntries = new Set(sortedEntries);
+  for (const entry of overflowEntries) reportedEntries.delete(entry);
+  const remainingEntries = sortByCallCount(aggregateByService(overflowEntries)).filter(
     (entry) => !builder.tryAdd(entry, 1),
   );
   const report = builder.build();
-  for (const { times } of reported) times.clear();
-  return { report, remaining };
+  for (const { times } of reportedEntries) times.clear();
+  return { report, remaining: remainingEntries };
 }
 
 function sortByCallCount(entries: readonly CallStatsEntry[]): CallStatsEntry[] {

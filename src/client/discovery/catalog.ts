@@ -35,9 +35,9 @@ export interface RegisterResult {
 
 export function planRegister(
   spec: InstanceSpec,
-  claim: { readonly takeover: boolean; readonly static: boolean },
+  registrationFlags: { readonly takeover: boolean; readonly static: boolean },
 ): OperationPlan<RegisterResult> {
-  const body = { register: { ...toRegisterRequest(spec), ...claim } };
+  const body = { register: { ...toRegisterRequest(spec), ...registrationFlags } };
   return createPlan({
     body,
     isWrite: true,
@@ -119,9 +119,14 @@ export async function readServices(
 ): Promise<readonly api.ServiceSummary[]> {
   checkOptions('services', options);
   const parseResponse = (response: OperationResponse) => expectResult(response, response.services);
-  const pages = await readPages(deps, options, (after, readOptions) => {
-    const services = { ...readOptions, limit: 0, after };
-    return createPlan({ body: { services }, isWrite: false, bytes: after.length, parseResponse });
+  const pages = await readPages(deps, options, (pageCursor, readOptions) => {
+    const services = { ...readOptions, limit: 0, after: pageCursor };
+    return createPlan({
+      body: { services },
+      isWrite: false,
+      bytes: pageCursor.length,
+      parseResponse,
+    });
   });
   return pages.flatMap((page) => toPlainMessage(page).services as api.ServiceSummary[]);
 }
@@ -135,8 +140,15 @@ export async function readInstances(
   checkFilter(options.filter);
   const filter = toFilterMessage(options.filter);
   const parseResponse = (response: OperationResponse) => expectResult(response, response.instances);
-  const pages = await readPages(deps, options, (after, readOptions) => {
-    const instances = { service, ...readOptions, filter, limit: 0, after, appliesSplits: true };
+  const pages = await readPages(deps, options, (pageCursor, readOptions) => {
+    const instances = {
+      service,
+      ...readOptions,
+      filter,
+      limit: 0,
+      after: pageCursor,
+      appliesSplits: true,
+    };
     return createPlan({
       body: { instances },
       isWrite: false,
@@ -156,7 +168,7 @@ export async function readInstances(
 async function readPages<Page extends { readonly nextAfter: string }>(
   { connection, time, ...deps }: CatalogReadDeps,
   options: api.CallOptions,
-  planPage: (after: string, readOptions: ReadConsistency) => OperationPlan<Page>,
+  planPage: (pageCursor: string, readOptions: ReadConsistency) => OperationPlan<Page>,
 ): Promise<Page[]> {
   const { seen } = connection;
   const { timeoutMs = deps.timeoutMs } = options;

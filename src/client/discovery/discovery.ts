@@ -116,8 +116,11 @@ export class ServiceDiscovery implements api.Discovery {
     checkNonNegativeInteger('min', min);
     checkSignal(signal);
     const { time } = this.#deps;
-    const instanceSet = await withDeadline({ time, timeoutMs, signal }, (limit) =>
-      this.#cache.snapshots.waitFor((set) => isReady(set, min) || isWaitFutile(set), limit),
+    const instanceSet = await withDeadline({ time, timeoutMs, signal }, (deadlineSignal) =>
+      this.#cache.snapshots.waitFor(
+        (instanceSet) => isReady(instanceSet, min) || isWaitFutile(instanceSet),
+        deadlineSignal,
+      ),
     );
     if (instanceSet !== undefined && isReady(instanceSet, min)) return this;
     throw this.#getNotReadyError(min, signal);
@@ -132,9 +135,9 @@ export class ServiceDiscovery implements api.Discovery {
 
   acquire(options?: api.AcquireOptions): api.PickHandle {
     checkOptions('acquire', options);
-    const picked = this.#currentBalancer.acquire(options);
-    if (picked === undefined) throw this.#createNoInstanceError();
-    return picked;
+    const pickHandle = this.#currentBalancer.acquire(options);
+    if (pickHandle === undefined) throw this.#createNoInstanceError();
+    return pickHandle;
   }
 
   avoid(id: string): Disposable {
@@ -154,7 +157,7 @@ export class ServiceDiscovery implements api.Discovery {
     return runWithRetries({ time, maxAttempts, acquire, getIdsAtSameAddress }, fn, options);
   }
 
-  subscribe(listener: (set: api.InstanceSet) => void): Disposable {
+  subscribe(listener: (instanceSet: api.InstanceSet) => void): Disposable {
     checkFunction('listener', listener);
     const wrappedListener = wrapListener(listener);
     const emitCurrent = (): void => wrappedListener(this.#cache.snapshots.value);
@@ -180,11 +183,11 @@ export class ServiceDiscovery implements api.Discovery {
 
   describe(): api.DiscoveryDescription {
     const { service, state, ageMs, revision } = this;
-    const balancing = this.#currentBalancer;
+    const loadBalancer = this.#currentBalancer;
     const instances = this.instances.map(({ id, url, state, suspect = false }) => {
-      return { url, state, suspect, ...balancing.describe(id) };
+      return { url, state, suspect, ...loadBalancer.describe(id) };
     });
-    const { policy: balancer, summary } = balancing;
+    const { policy: balancer, summary } = loadBalancer;
     return { service, state, ageMs, revision, balancer, ...summary, instances };
   }
 
@@ -197,9 +200,9 @@ export class ServiceDiscovery implements api.Discovery {
   }
 
   async *#read(abortSignal: AbortSignal): AsyncGenerator<api.InstanceSet, void, undefined> {
-    for await (const set of this.#cache.snapshots.values(abortSignal)) {
-      if (set.state === 'CLOSED') break;
-      if (set.state !== 'PENDING') yield set;
+    for await (const instanceSet of this.#cache.snapshots.values(abortSignal)) {
+      if (instanceSet.state === 'CLOSED') break;
+      if (instanceSet.state !== 'PENDING') yield instanceSet;
     }
     if (this.#cache.failure !== undefined) throw this.#cache.failure;
   }

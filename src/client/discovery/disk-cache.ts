@@ -243,8 +243,8 @@ export class CacheFileStore {
     if (stats.size > DISK_CACHE_FILE_BYTES_MAX) return { rejectReason: TOO_LARGE_MESSAGE };
     const bytes = await ignoreNotFound(readFile(path));
     if (bytes === undefined) return undefined;
-    const decoding = decodeCacheFile(cacheKey, bytes);
-    for (let step = decoding.next(); ; step = decoding.next()) {
+    const decoder = decodeCacheFile(cacheKey, bytes);
+    for (let step = decoder.next(); ; step = decoder.next()) {
       if (step.done) return step.value;
       await yieldToEventLoop();
     }
@@ -298,8 +298,8 @@ export class CacheFileStore {
       if (stats !== undefined) filesByAge.push({ name, mtimeMs: stats.mtimeMs });
     }
     filesByAge.sort((a, b) => a.mtimeMs - b.mtimeMs);
-    const surplus = filesByAge.slice(0, Math.max(0, filesByAge.length - DISK_CACHE_FILES_MAX));
-    for (const { name } of surplus) await this.#remove(name);
+    const surplusFiles = filesByAge.slice(0, Math.max(0, filesByAge.length - DISK_CACHE_FILES_MAX));
+    for (const { name } of surplusFiles) await this.#remove(name);
   }
 
   async #remove(name: string): Promise<void> {
@@ -327,10 +327,10 @@ const TEMP_FILE_PATTERN = /\.[0-9a-f]{16}\.roll\.unfinished-[0-9a-f-]+$/;
  * file systems differ in allowed characters and case sensitivity.
  */
 export function getCacheFileName({ service, filter }: CacheKey): string {
-  const readable = service.toLowerCase().replace(/[^a-z0-9-]+/g, '_');
+  const readablePrefix = service.toLowerCase().replace(/[^a-z0-9-]+/g, '_');
   const keyText = `${service}\n${toFilterKey(filter)}`;
   const digest = createHash('sha256').update(keyText).digest('hex').slice(0, DIGEST_CHARS);
-  return `${readable.slice(0, NAME_PREFIX_CHARS_MAX)}.${digest}.roll`;
+  return `${readablePrefix.slice(0, NAME_PREFIX_CHARS_MAX)}.${digest}.roll`;
 }
 
 export type DecodeResult =
@@ -391,30 +391,30 @@ export function* decodeCacheFile(
 }
 
 function validateHeader(bytes: Buffer): string | undefined {
-  const start = bytes.toString('latin1', 0, HEADER_BYTES_MAX);
-  if (start.startsWith(HEADER)) return undefined;
-  const version = /^rollcall saved roll ([1-9][0-9]{0,8})\n/.exec(start)?.[1];
+  const headerText = bytes.toString('latin1', 0, HEADER_BYTES_MAX);
+  if (headerText.startsWith(HEADER)) return undefined;
+  const version = /^rollcall saved roll ([1-9][0-9]{0,8})\n/.exec(headerText)?.[1];
   return version === undefined
     ? 'the file is not an instance list cache'
     : `the file has format version ${version}, which is newer than this client supports`;
 }
 
 function* decodeBody(cacheKey: CacheKey, body: Buffer): Generator<undefined, DecodeResult> {
-  const end = body.indexOf(NEWLINE);
-  const metadata = parseObject(body.subarray(0, Math.max(0, end)));
+  const metadataEnd = body.indexOf(NEWLINE);
+  const metadata = parseObject(body.subarray(0, Math.max(0, metadataEnd)));
   if (metadata === undefined) return { rejectReason: 'the file header is missing' };
   const matchesKey =
     metadata.service === cacheKey.service && metadata.filter === toFilterKey(cacheKey.filter);
   if (!matchesKey) return { rejectReason: 'the file belongs to a different service or filter' };
   const instances = new Map<string, Instance>();
-  for (let offset = end + 1; offset < body.length; ) {
-    const next = body.indexOf(NEWLINE, offset);
-    const instance = decodeLine(cacheKey.service, body.subarray(offset, Math.max(offset, next)));
+  for (let offset = metadataEnd + 1; offset < body.length; ) {
+    const lineEnd = body.indexOf(NEWLINE, offset);
+    const instance = decodeLine(cacheKey.service, body.subarray(offset, Math.max(offset, lineEnd)));
     if (instance === undefined || instances.has(instance.id)) {
       return { rejectReason: 'the file contains an invalid instance line' };
     }
     instances.set(instance.id, instance);
-    offset = next + 1;
+    offset = lineEnd + 1;
     if (instances.size % CHUNK_INSTANCES === 0) yield;
   }
   const cachedList = toCachedList(metadata, [...instances.values()]);
@@ -478,8 +478,8 @@ function encodeOverride({ action, actor, reason, until, revision }: Override): J
 }
 
 function decodeLine(service: string, line: Buffer): Instance | undefined {
-  const tab = line.indexOf(TAB);
-  const nodeMetadata = tab < 0 ? undefined : parseObject(line.subarray(tab + 1));
+  const tabIndex = line.indexOf(TAB);
+  const nodeMetadata = tabIndex < 0 ? undefined : parseObject(line.subarray(tabIndex + 1));
   const id = asString(nodeMetadata?.id);
   if (nodeMetadata === undefined || id === undefined || validateName(id) !== undefined)
     return undefined;
@@ -495,7 +495,7 @@ function decodeLine(service: string, line: Buffer): Instance | undefined {
     incarnation: asRevision(incarnation),
   };
   const override = parseOverride(nodeMetadata.override);
-  const node = { path: instancePath(service, id), data: line.subarray(0, tab), stat };
+  const node = { path: instancePath(service, id), data: line.subarray(0, tabIndex), stat };
   const instance = decodeInstance(override === undefined ? node : { ...node, override });
   if (instance === undefined || nodeMetadata.suspect !== true) return instance;
   return { ...instance, suspect: true, ...(nodeMetadata.restored === true && { restored: true }) };

@@ -100,10 +100,10 @@ class RetryingCall<T> {
           error,
           result: reportResult(pickHandle, () => this.#classifyError(error)),
         };
-        const next = await this.#pickForRetry(pickHandle.instance, failure, attempt);
-        if (next === undefined)
+        const retryPick = await this.#pickForRetry(pickHandle.instance, failure, attempt);
+        if (retryPick === undefined)
           throw this.#deadline.wasCancelled ? this.#deadline.signal.reason : error;
-        pickHandle = next;
+        pickHandle = retryPick;
         continue;
       }
       reportResult(pickHandle, () => classifyValue(value, this.#options.isFailureResponse));

@@ -33,7 +33,7 @@ export interface ServiceCacheDeps {
 
 /** Internal listener of the cache. It is notified before the subscribers of `snapshots`. */
 export interface ServiceCacheListener {
-  onSettings(onSettings: api.ServiceSettingsView): void;
+  onSettings(settings: api.ServiceSettingsView): void;
   /** Called when the instance list has changed. */
   onInstances(): void;
   onEnd(): void;
@@ -547,12 +547,12 @@ export class PreRestoreList {
   mergeWith(catalogList: readonly Instance[]): readonly Instance[] {
     if (catalogList === this.#lastCatalogList) return this.#list;
     this.#lastCatalogList = catalogList;
-    const reregistered = catalogList.filter(({ restored }) => !restored);
-    const urls = new Set(reregistered.map(({ url }) => url));
-    for (const { id } of reregistered) this.#unconfirmed.delete(id);
+    const reregisteredInstances = catalogList.filter(({ restored }) => !restored);
+    const urls = new Set(reregisteredInstances.map(({ url }) => url));
+    for (const { id } of reregisteredInstances) this.#unconfirmed.delete(id);
     for (const { id, url } of this.#unconfirmed.values())
       if (urls.has(url)) this.#unconfirmed.delete(id);
-    this.#list = [...this.#unconfirmed.values(), ...reregistered].sort(compareByCreation);
+    this.#list = [...this.#unconfirmed.values(), ...reregisteredInstances].sort(compareByCreation);
     return this.#list;
   }
 

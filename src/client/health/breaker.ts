@@ -117,7 +117,6 @@ export class CircuitBreaker {
     return this.state === 'OPEN' ? this.#openUntilMs : Number.POSITIVE_INFINITY;
   }
 
-
   #recordCall(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     const isSlow = latencyMs >= this.#config.slowMs;
     this.#counts.add(CALLS, nowMs);
@@ -152,7 +151,6 @@ export class CircuitBreaker {
     return undefined;
   }
 
-
   #recordProbe(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     if (result === 'error') return this.#open('a probe call failed', nowMs);
     if (latencyMs >= this.#config.slowMs) return this.#open('a probe call was slow', nowMs);
@@ -178,7 +176,6 @@ export class CircuitBreaker {
   #expireProbes(cutoffMs: number): void {
     this.#probeStartTimes = this.#probeStartTimes.filter((startedAtMs) => startedAtMs > cutoffMs);
   }
-
 
   #open(reason: string, nowMs: number): BreakerChange {
     const { openMs, maxOpenMs } = this.#config;
@@ -215,7 +212,7 @@ interface BreakerHolder {
  * undefined for the service-wide breaker.
  */
 type BreakerChangeListener<T extends BreakerHolder> = (
-  holder: T | undefined,
+  breakerOwner: T | undefined,
   change: BreakerChange,
 ) => void;
 
@@ -259,14 +256,14 @@ export class CircuitBreakerSet<T extends BreakerHolder> {
    * instances); the call is then not counted. Panic mode also lifts the probe limit of a half-open
    * breaker.
    */
-  begin(holder: T, nowMs: number, isPanic: boolean): boolean {
-    const service = this.#service.breaker;
-    this.#notify(this.#service, service?.tick(nowMs));
-    if (service?.begin(nowMs) === false) return false;
-    holder.breaker ??= this.#create(this.#config.breaker);
-    const { breaker } = holder;
+  begin(breakerOwner: T, nowMs: number, isPanic: boolean): boolean {
+    const serviceBreaker = this.#service.breaker;
+    this.#notify(this.#service, serviceBreaker?.tick(nowMs));
+    if (serviceBreaker?.begin(nowMs) === false) return false;
+    breakerOwner.breaker ??= this.#create(this.#config.breaker);
+    const { breaker } = breakerOwner;
     if (breaker?.state !== 'HALF_OPEN' || breaker.begin(nowMs) || isPanic) return true;
-    service?.cancel(0, nowMs);
+    serviceBreaker?.cancel(0, nowMs);
     return false;
   }
 
@@ -283,37 +280,37 @@ export class CircuitBreakerSet<T extends BreakerHolder> {
    * Moves open circuit breakers to half-open once their open period has elapsed. Checks the
    * service-wide breaker and those of the given instances.
    */
-  tick(openHolders: Iterable<T>, nowMs: number): void {
-    for (const holder of [this.#service, ...openHolders])
-      this.#notify(holder, holder.breaker?.tick(nowMs));
+  tick(openBreakerOwners: Iterable<T>, nowMs: number): void {
+    for (const breakerOwner of [this.#service, ...openBreakerOwners])
+      this.#notify(breakerOwner, breakerOwner.breaker?.tick(nowMs));
   }
 
   /** Returns when the next open breaker becomes half-open, or Infinity if none is open. */
-  nextDueMs(openHolders: Iterable<T>): number {
-    const dueTimes = [this.#service, ...openHolders].map(
+  nextDueMs(openBreakerOwners: Iterable<T>): number {
+    const dueTimes = [this.#service, ...openBreakerOwners].map(
       ({ breaker }) => breaker?.nextDueMs() ?? NEVER_MS,
     );
     return dueTimes.reduce((a, b) => Math.min(a, b));
   }
 
   /** Applies a new configuration. Breakers keep their state, and disabled ones are removed. */
-  reconfigure(config: BreakerSetConfig, holders: Iterable<T>): void {
+  reconfigure(config: BreakerSetConfig, breakerOwners: Iterable<T>): void {
     this.#config = config;
-    for (const holder of holders) this.#reconfigureHolder(holder, config.breaker);
+    for (const breakerOwner of breakerOwners) this.#reconfigureHolder(breakerOwner, config.breaker);
     this.#reconfigureHolder(this.#service, config.serviceBreaker);
     this.#service.breaker ??= this.#create(config.serviceBreaker);
   }
 
-  #reconfigureHolder(holder: BreakerHolder, config: BreakerConfig | undefined): void {
-    const { breaker } = holder;
+  #reconfigureHolder(breakerOwner: BreakerHolder, config: BreakerConfig | undefined): void {
+    const { breaker } = breakerOwner;
     if (config !== undefined) return breaker?.reconfigure(config);
-    holder.breaker = undefined;
-    if (breaker?.isTripped === true) this.#notify(holder, DISABLED_CHANGE);
+    breakerOwner.breaker = undefined;
+    if (breaker?.isTripped === true) this.#notify(breakerOwner, DISABLED_CHANGE);
   }
 
-  #notify(holder: BreakerHolder, change: BreakerChange | undefined): void {
+  #notify(breakerOwner: BreakerHolder, change: BreakerChange | undefined): void {
     if (change === undefined) return;
-    this.#onChange(holder === this.#service ? undefined : (holder as T), change);
+    this.#onChange(breakerOwner === this.#service ? undefined : (breakerOwner as T), change);
   }
 
   #create(config: BreakerConfig | undefined): CircuitBreaker | undefined {

@@ -116,14 +116,13 @@ export class HealthTracker {
     };
   }
 
-
   /**
    * Decides whether to admit a call, given the instance's number of in-flight requests. If the
    * result is `go`, the caller must call `end` exactly once; otherwise it must not. In panic mode
    * (too few healthy instances), the instance's own circuit breaker is ignored.
    */
-  begin(id: string, active: number, nowMs: number, isPanic = false): Admission {
-    if (this.#isFull(active)) return 'busy';
+  begin(id: string, inFlightCount: number, nowMs: number, isPanic = false): Admission {
+    if (this.#isFull(inFlightCount)) return 'busy';
     const record = this.#records.getOrCreate(id, nowMs);
     if (!this.#breakers.begin(record, nowMs, isPanic)) return 'open';
     record.inFlight++;
@@ -156,7 +155,6 @@ export class HealthTracker {
       this.#detectOutlier(record, result === 'error', nowMs);
   }
 
-
   /**
    * Runs all due transitions: readmissions, half-opening breakers, outlier sweeps and slow-start
    * steps.
@@ -166,8 +164,8 @@ export class HealthTracker {
     if (nowMs < this.#dueMs) return;
     this.#breakers.tick(this.#unusable, nowMs);
     this.#onReadmitted(this.#outlierDetector?.readmitDue(nowMs), 'the ejection period has ended');
-    const ejected = this.#outlierDetector?.sweepIfDue(this.#records.values(), nowMs) ?? [];
-    for (const { state, reason } of ejected) this.#onEjected(state, reason);
+    const ejectedOutliers = this.#outlierDetector?.sweepIfDue(this.#records.values(), nowMs) ?? [];
+    for (const { state, reason } of ejectedOutliers) this.#onEjected(state, reason);
     this.#dueMs = NEVER_MS;
     this.#scheduleBy(Math.max(this.#getEarliestDueMs(), nowMs + TICK_GAP_MS_MIN));
   }
@@ -176,7 +174,6 @@ export class HealthTracker {
   nextDueMs(): number {
     return Math.min(this.#dueMs, this.#slowStart.nextDueMs());
   }
-
 
   /**
    * Sets the routable instances, which must have unique IDs. Instances in the first list skip slow
@@ -208,13 +205,11 @@ export class HealthTracker {
     this.version++;
   }
 
-
-  #isFull(active: number): boolean {
+  #isFull(inFlightCount: number): boolean {
     const { limits } = this.#config;
     if (limits === undefined) return false;
-    return active >= limits.maxRequests || this.#inFlight >= limits.maxServiceRequests;
+    return inFlightCount >= limits.maxRequests || this.#inFlight >= limits.maxServiceRequests;
   }
-
 
   #detectOutlier(record: InstanceRecord, isError: boolean, nowMs: number): void {
     if (this.#outlierDetector === undefined) return;
@@ -264,7 +259,6 @@ export class HealthTracker {
     const ejectionsMs = this.#outlierDetector?.nextDueMs() ?? NEVER_MS;
     return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#unusable));
   }
-
 
   #onTakeover(record: InstanceRecord, nowMs: number): void {
     const { isEjected, breaker } = record;
@@ -339,13 +333,13 @@ class SlowStart {
   setInstances({ before, after }: InstanceListDiff, upCount: number, nowMs: number): void {
     this.#upCount = upCount;
     if (this.#slowStartMs === 0) return;
-    const departed = indexById(before);
+    const departedById = indexById(before);
     for (const instance of after) {
-      const previous = departed.get(instance.id);
-      departed.delete(instance.id);
-      if (!isSameServer(instance, previous)) this.#rampStartById.set(instance.id, nowMs);
+      const previousInstance = departedById.get(instance.id);
+      departedById.delete(instance.id);
+      if (!isSameServer(instance, previousInstance)) this.#rampStartById.set(instance.id, nowMs);
     }
-    for (const id of departed.keys()) this.#rampStartById.delete(id);
+    for (const id of departedById.keys()) this.#rampStartById.delete(id);
     this.#arm(Math.min(this.#nextStepMs, nowMs + STEP_MS));
   }
 
@@ -412,8 +406,8 @@ export class InstanceRecords {
    * the instance is UP, because the load balancer has just picked it.
    */
   getOrCreate(id: string, nowMs: number): InstanceRecord {
-    const existing = this.#byId.get(id);
-    if (existing !== undefined) return existing;
+    const existingRecord = this.#byId.get(id);
+    if (existingRecord !== undefined) return existingRecord;
     const record: InstanceRecord = {
       ...createOutlierState(nowMs),
       id,
@@ -440,18 +434,19 @@ export class InstanceRecords {
    * those that left the list (`removed`).
    */
   setInstances(instances: readonly Instance[], { before, after }: InstanceListDiff) {
-    const departed = indexById(before);
+    const departedById = indexById(before);
     const replaced: InstanceRecord[] = [];
     for (const instance of after) {
-      const previous = departed.get(instance.id);
-      departed.delete(instance.id);
+      const previousInstance = departedById.get(instance.id);
+      departedById.delete(instance.id);
       const record = this.#byId.get(instance.id);
       if (record === undefined) continue;
       record.isListed = true;
       record.isUp = true;
-      if (previous !== undefined && !isSameServer(instance, previous)) replaced.push(record);
+      if (previousInstance !== undefined && !isSameServer(instance, previousInstance))
+        replaced.push(record);
     }
-    const removed = this.#markUnlisted(departed.keys());
+    const removed = this.#markUnlisted(departedById.keys());
     // A call may have created a record for an instance that had already left the list.
     if (this.#byId.size > instances.length)
       removed.push(...this.#markUnlisted(this.#findMissingIds(instances)));
@@ -472,9 +467,9 @@ export class InstanceRecords {
   }
 
   #findMissingIds(instances: readonly Instance[]): string[] {
-    const present = indexById(instances);
-    const listed = [...this.#byId.values()].filter(({ isListed }) => isListed);
-    return listed.map(({ id }) => id).filter((id) => !present.has(id));
+    const instancesById = indexById(instances);
+    const listedRecords = [...this.#byId.values()].filter(({ isListed }) => isListed);
+    return listedRecords.map(({ id }) => id).filter((id) => !instancesById.has(id));
   }
 }
 

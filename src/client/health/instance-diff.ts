@@ -20,18 +20,26 @@ export interface InstanceListDiff {
 }
 
 export function diffInstanceLists(
-  before: readonly Instance[],
-  after: readonly Instance[],
+  oldInstances: readonly Instance[],
+  newInstances: readonly Instance[],
 ): InstanceListDiff {
-  const shorterLength = Math.min(before.length, after.length);
-  let head = 0;
-  while (head < shorterLength && before[head] === after[head]) head++;
-  let tail = 0;
-  while (tail < shorterLength - head && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
+  const shorterLength = Math.min(oldInstances.length, newInstances.length);
+  let commonPrefixLength = 0;
+  while (
+    commonPrefixLength < shorterLength &&
+    oldInstances[commonPrefixLength] === newInstances[commonPrefixLength]
+  )
+    commonPrefixLength++;
+  let commonSuffixLength = 0;
+  while (
+    commonSuffixLength < shorterLength - commonPrefixLength &&
+    oldInstances.at(-1 - commonSuffixLength) === newInstances.at(-1 - commonSuffixLength)
+  )
+    commonSuffixLength++;
   return {
-    start: head,
-    before: before.slice(head, before.length - tail),
-    after: after.slice(head, after.length - tail),
+    start: commonPrefixLength,
+    before: oldInstances.slice(commonPrefixLength, oldInstances.length - commonSuffixLength),
+    after: newInstances.slice(commonPrefixLength, newInstances.length - commonSuffixLength),
   };
 }
 

@@ -100,9 +100,9 @@ export class OutlierDetector<T extends OutlierState> {
 
   /** Readmits and returns the instances whose ejection period has ended. */
   readmitDue(nowMs: number): T[] {
-    const due = [...this.#ejected].filter(({ ejectedUntilMs }) => nowMs >= ejectedUntilMs);
-    for (const state of due) this.readmit(state, nowMs);
-    return due;
+    const dueStates = [...this.#ejected].filter(({ ejectedUntilMs }) => nowMs >= ejectedUntilMs);
+    for (const state of dueStates) this.readmit(state, nowMs);
+    return dueStates;
   }
 
   /** Runs the periodic success rate sweep if it is due. Returns the instances that it ejected. */
@@ -110,14 +110,14 @@ export class OutlierDetector<T extends OutlierState> {
     if (nowMs < this.sweepAtMs) return [];
     this.sweepAtMs = Number.POSITIVE_INFINITY;
     const allStates = [...states];
-    const eligible = allStates.filter(({ isUp, isEjected }) => isUp && !isEjected);
-    const outlierList = findOutliers(eligible, this.#config);
-    const ejected = outlierList.filter(({ state }) => this.#eject(state, nowMs));
+    const eligibleStates = allStates.filter(({ isUp, isEjected }) => isUp && !isEjected);
+    const outlierList = findOutliers(eligibleStates, this.#config);
+    const ejectedOutliers = outlierList.filter(({ state }) => this.#eject(state, nowMs));
     for (const state of allStates) {
       state.calls = 0;
       state.errors = 0;
     }
-    return ejected;
+    return ejectedOutliers;
   }
 
   /**
@@ -126,15 +126,16 @@ export class OutlierDetector<T extends OutlierState> {
    */
   resize(instanceCount: number, nowMs: number): T[] {
     this.#instanceCount = instanceCount;
-    const ejectedUp = [...this.#ejected].filter(({ isUp }) => isUp);
-    this.#ejectedUpCount = ejectedUp.length;
-    const excess = ejectedUp.length - getMaxEjected(instanceCount, this.#config.maxPercent);
-    if (excess <= 0) return [];
-    const toReadmit = ejectedUp
+    const ejectedUpStates = [...this.#ejected].filter(({ isUp }) => isUp);
+    this.#ejectedUpCount = ejectedUpStates.length;
+    const excessCount =
+      ejectedUpStates.length - getMaxEjected(instanceCount, this.#config.maxPercent);
+    if (excessCount <= 0) return [];
+    const statesToReadmit = ejectedUpStates
       .sort((a, b) => a.ejectedUntilMs - b.ejectedUntilMs)
-      .slice(0, excess);
-    for (const state of toReadmit) this.readmit(state, nowMs);
-    return toReadmit;
+      .slice(0, excessCount);
+    for (const state of statesToReadmit) this.readmit(state, nowMs);
+    return statesToReadmit;
   }
 
   readmit(state: T, nowMs: number): void {
@@ -188,11 +189,11 @@ export function findOutliers<T extends Counts>(
   states: readonly T[],
   config: EjectionConfig,
 ): Outlier<T>[] {
-  const eligible = states.filter(({ calls }) => calls >= config.minRequests);
-  if (eligible.length < config.minInstances) return [];
-  const successThreshold = getSuccessThreshold(eligible, config.deviations);
+  const eligibleStates = states.filter(({ calls }) => calls >= config.minRequests);
+  if (eligibleStates.length < config.minInstances) return [];
+  const successThreshold = getSuccessThreshold(eligibleStates, config.deviations);
   const outlierList: Outlier<T>[] = [];
-  for (const state of eligible.sort((a, b) => getSuccessRate(a) - getSuccessRate(b))) {
+  for (const state of eligibleStates.sort((a, b) => getSuccessRate(a) - getSuccessRate(b))) {
     const reason = checkSuccessRate(state, successThreshold) ?? checkFailureRate(state, config);
     if (reason !== undefined) outlierList.push({ state, reason });
   }
@@ -203,14 +204,14 @@ export function findOutliers<T extends Counts>(
  * Returns the success rate, in percent, below which an instance is an outlier. Returns 0 if this
  * check is disabled.
  */
-function getSuccessThreshold(eligible: readonly Counts[], deviations: number): number {
+function getSuccessThreshold(eligibleStates: readonly Counts[], deviations: number): number {
   if (deviations === 0) return 0;
   let sum = 0;
-  for (const counts of eligible) sum += getSuccessRate(counts);
-  const mean = sum / eligible.length;
+  for (const counts of eligibleStates) sum += getSuccessRate(counts);
+  const mean = sum / eligibleStates.length;
   let sumOfSquares = 0;
-  for (const counts of eligible) sumOfSquares += (getSuccessRate(counts) - mean) ** 2;
-  return mean - deviations * Math.sqrt(sumOfSquares / eligible.length);
+  for (const counts of eligibleStates) sumOfSquares += (getSuccessRate(counts) - mean) ** 2;
+  return mean - deviations * Math.sqrt(sumOfSquares / eligibleStates.length);
 }
 
 function checkSuccessRate(counts: Counts, successThreshold: number): string | undefined {

@@ -111,10 +111,10 @@ async function readLeader(
   const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => deps.time.nowMs());
   const nextCallOptions = (): api.CallOptions => ({ ...options, timeoutMs: nextTimeoutMs() });
   for (;;) {
-    const [first] = await listQueueNodes(deps.tree, path, nextCallOptions());
-    if (first === undefined) return undefined;
-    const node = await deps.tree.get(first.path, nextCallOptions());
-    if (node?.stat.createRevision === first.stat.createRevision) return toLeader(node);
+    const [firstNode] = await listQueueNodes(deps.tree, path, nextCallOptions());
+    if (firstNode === undefined) return undefined;
+    const node = await deps.tree.get(firstNode.path, nextCallOptions());
+    if (node?.stat.createRevision === firstNode.stat.createRevision) return toLeader(node);
   }
 }
 
@@ -180,9 +180,9 @@ async function* readLeaders(
  */
 function applyEvent(queue: Map<string, TreeNode>, event: api.WatchEvent): boolean {
   if (event.type === 'snapshot') {
-    const previous = new Map(queue);
+    const previousQueue = new Map(queue);
     queue.clear();
-    for (const node of event.nodes) upsertNode(queue, previous.get(node.path), node);
+    for (const node of event.nodes) upsertNode(queue, previousQueue.get(node.path), node);
   } else if (event.type === 'change') {
     for (const { type, path, node } of event.changes) {
       if (type === 'deleted') queue.delete(path);
@@ -194,13 +194,13 @@ function applyEvent(queue: Map<string, TreeNode>, event: api.WatchEvent): boolea
 
 function upsertNode(
   queue: Map<string, TreeNode>,
-  previous: TreeNode | undefined,
+  previousNode: TreeNode | undefined,
   node: TreeNode,
 ): void {
   if (!isQueueNode(node)) return;
   const isUnchanged =
-    previous?.stat.createRevision === node.stat.createRevision &&
-    previous.stat.version === node.stat.version &&
-    Buffer.compare(previous.data, node.data) === 0;
-  queue.set(node.path, isUnchanged ? previous : node);
+    previousNode?.stat.createRevision === node.stat.createRevision &&
+    previousNode.stat.version === node.stat.version &&
+    Buffer.compare(previousNode.data, node.data) === 0;
+  queue.set(node.path, isUnchanged ? previousNode : node);
 }

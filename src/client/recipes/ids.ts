@@ -121,16 +121,16 @@ class WorkerIdAllocator {
     const { client } = this.#deps;
     for (let attempt = 1; ; attempt++) {
       try {
-        const safeMs = await this.#getSafeStartMs();
+        const safeStartMs = await this.#getSafeStartMs();
         // The write's modification time reveals the leader's clock.
         const { stat } = await client.put(childPath(this.#path, 'clock'), '');
         this.#observeLeaderTime(stat);
         const { nodes } = await listAllChildren(client, this.#path, { withData: true });
-        const free = this.#findFreeWorkerIds(nodes);
+        const freeWorkerIds = this.#findFreeWorkerIds(nodes);
         // Concurrent processes get different versions from writing the clock node, so using the
         // version as an index makes their retries choose different worker IDs.
-        const choice = attempt === 1 ? 0 : stat.version % free.length;
-        return await this.#claim(free[choice]!, safeMs);
+        const chosenIndex = attempt === 1 ? 0 : stat.version % freeWorkerIds.length;
+        return await this.#claim(freeWorkerIds[chosenIndex]!, safeStartMs);
       } catch (error) {
         const isConflict =
           isRollcallError(error, 'BAD_VERSION') || isRollcallError(error, 'NODE_EXISTS');
@@ -202,18 +202,23 @@ class WorkerIdAllocator {
     );
     const nowMs = this.nowMs();
     const workerIds = Array.from({ length: this.#workerIdCount }, (_, workerId) => workerId);
-    const all = workerIds.map((workerId) => ({ workerId, node: nodesByWorkerId.get(workerId) }));
-    const free = all.filter(({ node }) => node === undefined || parseLease(node).until < nowMs);
-    if (free.length > 0) return free;
+    const allWorkerIds = workerIds.map((workerId) => ({
+      workerId,
+      node: nodesByWorkerId.get(workerId),
+    }));
+    const freeWorkerIds = allWorkerIds.filter(
+      ({ node }) => node === undefined || parseLease(node).until < nowMs,
+    );
+    if (freeWorkerIds.length > 0) return freeWorkerIds;
     const text = `all ${this.#workerIdCount} worker IDs under ${this.#path} are in use; use another name or 64-bit IDs`;
     throw new RollcallError('OVERLOADED', text);
   }
 
-  async #claim({ workerId, node }: FreeWorkerId, safeMs: number) {
+  async #claim({ workerId, node }: FreeWorkerId, safeStartMs: number) {
     const { client } = this.#deps;
     const history = this.#clusterEpoch;
     const overlapMs = node === undefined ? 0 : parseLease(node).until;
-    const fromMs = Math.max(this.nowMs(), overlapMs + 1, safeMs);
+    const fromMs = Math.max(this.nowMs(), overlapMs + 1, safeStartMs);
     if (fromMs < this.#deps.epochMs)
       throw new RollcallError(
         'UNAVAILABLE',
@@ -350,9 +355,9 @@ class IdGenerator implements Ids<bigint | number> {
 
   async #renew(): Promise<void> {
     try {
-      const renewed = await this.#allocator.renew(this.#lease!);
+      const renewedLease = await this.#allocator.renew(this.#lease!);
       if (this.#isClosed) return;
-      this.#lease = renewed;
+      this.#lease = renewedLease;
       this.#scheduleRenewal(this.#deps.leaseMs / 2);
     } catch (error) {
       if (this.#isClosed) return;

@@ -55,7 +55,7 @@ export function createSemaphore(deps: RecipeDeps, path: string, limit: number): 
 function createLockMethods<Handle extends object>(
   deps: RecipeDeps,
   waitOptions: Pick<WaitOptions, 'path' | 'kind' | 'limit'>,
-  toHandle: (held: AcquiredLock) => Handle,
+  toHandle: (acquiredLock: AcquiredLock) => Handle,
 ) {
   const { path } = waitOptions;
   const authErrors = new AuthErrorTracker(deps.log, { path });
@@ -69,18 +69,18 @@ function createLockMethods<Handle extends object>(
       return authErrors.lastError;
     },
     async acquire(options: LockOptions = {}) {
-      const held = await acquireLock(options);
-      const release = (): Promise<void> => held.release();
-      return { ...toHandle(held), release, [Symbol.asyncDispose]: release };
+      const acquiredLock = await acquireLock(options);
+      const release = (): Promise<void> => acquiredLock.release();
+      return { ...toHandle(acquiredLock), release, [Symbol.asyncDispose]: release };
     },
-    async run<T>(fn: (held: Handle) => Promise<T>, options: LockOptions = {}): Promise<T> {
+    async run<T>(fn: (acquiredLock: Handle) => Promise<T>, options: LockOptions = {}): Promise<T> {
       checkFunction('fn', fn);
-      const held = await acquireLock(options);
+      const acquiredLock = await acquireLock(options);
       try {
-        return await fn(toHandle(held));
+        return await fn(toHandle(acquiredLock));
       } finally {
         // A failed release is only logged, so that it does not mask the callback's result.
-        await held.releaseQuietly();
+        await acquiredLock.releaseQuietly();
       }
     },
   };
@@ -136,7 +136,7 @@ export function acquire(
   const { time } = deps;
   const deadlineOptions = { time, timeoutMs: isTryLock ? deps.timeoutMs : timeoutMs, signal };
   return withDeadline(deadlineOptions, (deadline) => {
-    const wait: WaitContext = {
+    const waitContext: WaitContext = {
       deps,
       waitOptions,
       isTryLock,
@@ -144,8 +144,8 @@ export function acquire(
       hasJoinedQueue: waitOptions.retryIfDenied === true,
     };
     const createDeadlineError = (): RollcallError =>
-      signal?.aborted === true ? abortedError(signal) : acquireTimeoutError(wait);
-    return raceWithDeadline(deadline, () => acquireWithRetries(wait), createDeadlineError);
+      signal?.aborted === true ? abortedError(signal) : acquireTimeoutError(waitContext);
+    return raceWithDeadline(deadline, () => acquireWithRetries(waitContext), createDeadlineError);
   });
 }
 
@@ -161,17 +161,17 @@ function raceWithDeadline(
   if (deadline.aborted) return Promise.reject(createDeadlineError());
   return new Promise((resolve, reject) => {
     const removeAbortListener = onAbort(deadline, () => reject(createDeadlineError()));
-    start().then((held) => {
+    start().then((acquiredLock) => {
       removeAbortListener();
       // The caller was already rejected by the same deadline, so the lock must be released here.
-      if (deadline.aborted) void held.releaseQuietly();
-      else resolve(held);
+      if (deadline.aborted) void acquiredLock.releaseQuietly();
+      else resolve(acquiredLock);
     }, reject);
   });
 }
 
-async function acquireWithRetries(wait: WaitContext): Promise<AcquiredLock> {
-  const { deps, waitOptions, isTryLock, deadline } = wait;
+async function acquireWithRetries(waitContext: WaitContext): Promise<AcquiredLock> {
+  const { deps, waitOptions, isTryLock, deadline } = waitContext;
   // For a try-lock, check first, so that other waiters are not disturbed by a node that is created
   // and deleted again.
   if (
@@ -184,12 +184,13 @@ async function acquireWithRetries(wait: WaitContext): Promise<AcquiredLock> {
     throw alreadyHeldError(waitOptions);
   for (;;) {
     try {
-      return await joinAndWait(wait);
+      return await joinAndWait(waitContext);
     } catch (error) {
       if (isTryLock || deadline.aborted) throw error;
-      const isAuthError = wait.hasJoinedQueue && waitOptions.authErrors.recordIfAuthError(error);
+      const isAuthError =
+        waitContext.hasJoinedQueue && waitOptions.authErrors.recordIfAuthError(error);
       if (!isAuthError && !isTransient(error)) throw error;
-      wait.lastError = error;
+      waitContext.lastError = error;
       const text = 'session lost; rejoining at the back of the queue';
       if (!isAuthError) deps.log.warn({ path: waitOptions.path, error }, text);
       await sleep(deps.time, isAuthError ? DENIED_REJOIN_DELAY_MS : REJOIN_DELAY_MS, deadline);
@@ -197,14 +198,14 @@ async function acquireWithRetries(wait: WaitContext): Promise<AcquiredLock> {
   }
 }
 
-async function joinAndWait(wait: WaitContext): Promise<AcquiredLock> {
-  const { deps, waitOptions, deadline } = wait;
+async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
+  const { deps, waitOptions, deadline } = waitContext;
   const { session, release } = await deps.session.acquire();
   let queueNode: QueueNode | undefined;
   try {
-    if (deadline.aborted) throw acquireTimeoutError(wait);
+    if (deadline.aborted) throw acquireTimeoutError(waitContext);
     queueNode = await joinQueue(session, waitOptions, deps.entropy);
-    await waitForTurn(wait, queueNode);
+    await waitForTurn(waitContext, queueNode);
     return new AcquiredLock(deps, queueNode, release);
   } catch (error) {
     const reason = queueNode?.signal.aborted === true ? queueNode.signal.reason : error;
@@ -216,17 +217,17 @@ async function joinAndWait(wait: WaitContext): Promise<AcquiredLock> {
 async function cleanUpAttempt(
   { log }: RecipeDeps,
   queueNode: QueueNode | undefined,
-  leave: () => Promise<void>,
+  releaseSession: () => Promise<void>,
 ) {
   await queueNode?.leave().catch((error) => {
     const text = 'failed to delete a queue node; it blocks other waiters until its session ends';
     log.warn({ path: queueNode.path, error }, text);
   });
-  await leave();
+  await releaseSession();
 }
 
-async function waitForTurn(wait: WaitContext, queueNode: QueueNode): Promise<void> {
-  const { deps, waitOptions, isTryLock, deadline } = wait;
+async function waitForTurn(waitContext: WaitContext, queueNode: QueueNode): Promise<void> {
+  const { deps, waitOptions, isTryLock, deadline } = waitContext;
   const { session } = queueNode;
   const abortSignal = AbortSignal.any([deadline, queueNode.signal]);
   for (;;) {
@@ -235,7 +236,7 @@ async function waitForTurn(wait: WaitContext, queueNode: QueueNode): Promise<voi
       waitOptions.path,
       withMaxTimeout(abortSignal),
     );
-    wait.hasJoinedQueue = true;
+    waitContext.hasJoinedQueue = true;
     waitOptions.authErrors.clear();
     const position = nodes.findIndex(
       ({ stat }) => stat.createRevision === queueNode.createRevision,
@@ -263,7 +264,7 @@ async function waitForTurn(wait: WaitContext, queueNode: QueueNode): Promise<voi
   // that detects session expiry.
   await sleep(deps.time, 0, abortSignal);
   if (abortSignal.aborted || session.state !== 'CONNECTED')
-    throw queueNode.signal.reason ?? acquireTimeoutError(wait);
+    throw queueNode.signal.reason ?? acquireTimeoutError(waitContext);
 }
 
 /**
@@ -311,13 +312,13 @@ function waitForPredecessor(
       reject(signal.reason ?? abortSignal.reason);
     };
     const removeAbortListener = onAbort(abortSignal, onAborted);
-    const end = (settle: () => void): void => {
+    const finishWait = (settle: () => void): void => {
       removeAbortListener();
       settle();
     };
     const watch = startWatch({
-      onDeleted: () => end(resolve),
-      onEnd: (error) => end(() => (error === undefined ? resolve() : reject(error))),
+      onDeleted: () => finishWait(resolve),
+      onEnd: (error) => finishWait(() => (error === undefined ? resolve() : reject(error))),
     });
     if (abortSignal.aborted) onAborted();
   });

@@ -137,12 +137,12 @@ export class IdClaim {
     try {
       const plan = planRegister(spec, this.options);
       const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
-      const registered = await withDeadline(deadlineOptions, (deadline) =>
+      const registerResult = await withDeadline(deadlineOptions, (deadline) =>
         connection.call(plan, { timeoutMs, signal: deadline }),
       );
       this.mayBeRegistered = false;
       this.writtenSpec = spec;
-      return registered;
+      return registerResult;
     } catch (error) {
       if (isRollcallError(error) && error.outcome === 'not-applied') this.mayBeRegistered = false;
       throw error;
@@ -163,11 +163,11 @@ async function withHolderDetails(
   const node = await connection
     .call(plan, { timeoutMs: DEREGISTER_TIMEOUT_MS })
     .catch(() => undefined);
-  const holder = node && decodeInstance(node);
-  if (node === undefined || holder === undefined) return rejection;
-  const since = new Date(node.stat.createTime).toISOString();
+  const existingInstance = node && decodeInstance(node);
+  if (node === undefined || existingInstance === undefined) return rejection;
+  const registeredSince = new Date(node.stat.createTime).toISOString();
   const staticSuffix = node.stat.kind === 'ephemeral' ? '' : ' until it is deregistered';
-  const text = `${service}/${id} is ${holder.url}, registered since ${since}${staticSuffix}`;
+  const text = `${service}/${id} is ${existingInstance.url}, registered since ${registeredSince}${staticSuffix}`;
   return new RollcallError('ID_IN_USE', `the instance ID is in use: ${text}`, { cause: rejection });
 }
 

@@ -8,11 +8,11 @@ import type { RegisterResult } from '../discovery/catalog.js';
 import type { TreeChange, WatchEvent } from '../types.js';
 
 export interface InstanceNodeListener {
-  onChanged(registered: RegisterResult): void;
+  onChanged(registerResult: RegisterResult): void;
   /** Called if the node is missing, or may be, although no deliberate removal was observed. */
   onMissing(): void;
   /** Called when another registration has taken over the ID. */
-  onReplaced(reason: RollcallError, newHolder: Instance | undefined): void;
+  onReplaced(reason: RollcallError, replacingInstance: Instance | undefined): void;
   /** Called when an operator or another client has deregistered the instance. This is final. */
   onDeregistered(reason: RollcallError): void;
 }
@@ -34,15 +34,15 @@ export class InstanceNodeWatch {
 
   constructor(
     watches: WatchConnection,
-    registered: RegisterResultWithEpoch,
+    registerResult: RegisterResultWithEpoch,
     listener: InstanceNodeListener,
   ) {
-    const { service, id } = registered.instance;
+    const { service, id } = registerResult.instance;
     this.#watches = watches;
     this.#listener = listener;
     this.#path = instancePath(service, id);
-    this.#revision = registered.revision;
-    this.#registered = registered;
+    this.#revision = registerResult.revision;
+    this.#registered = registerResult;
     // Start from a snapshot. It is cheaper for a member than replaying the event history, which is
     // long during a registration storm.
     this.#startWatch('snapshot');
@@ -90,9 +90,9 @@ export class InstanceNodeWatch {
     if (this.#watch === undefined) return;
     const { instance } = this.#registered;
     if (node.stat.incarnation !== instance.incarnation) {
-      const newHolder = decodeInstance(node);
-      const reason = new RollcallError('REPLACED', describeTakeover(newHolder, instance));
-      this.#listener.onReplaced(reason, newHolder);
+      const replacingInstance = decodeInstance(node);
+      const reason = new RollcallError('REPLACED', describeTakeover(replacingInstance, instance));
+      this.#listener.onReplaced(reason, replacingInstance);
     } else if (type === 'deleted') this.#onDeleted(cause);
     else this.#onWritten(decodeInstance(node));
   }
@@ -121,12 +121,16 @@ export class InstanceNodeWatch {
  * address and port, the cluster treats it as a restart of this server, so the text warns that two
  * running servers may be advertising one address.
  */
-function describeTakeover(newHolder: Instance | undefined, { address, port }: Instance): string {
+function describeTakeover(
+  replacingInstance: Instance | undefined,
+  { address, port }: Instance,
+): string {
   const text = 'another registration took over the instance ID';
-  if (newHolder === undefined) return text;
-  if (newHolder.address !== address || newHolder.port !== port) return `${text}: ${newHolder.url}`;
+  if (replacingInstance === undefined) return text;
+  if (replacingInstance.address !== address || replacingInstance.port !== port)
+    return `${text}: ${replacingInstance.url}`;
   return (
-    `${text}: it has the same address and port (${newHolder.url}), as if this server had restarted; ` +
+    `${text}: it has the same address and port (${replacingInstance.url}), as if this server had restarted; ` +
     'if both are running, give each its own advertised address'
   );
 }

@@ -112,9 +112,9 @@ export class ServiceRegistration implements api.Registration {
   }
 
   get instance(): Instance {
-    const registered = this.#registered;
-    if (registered === undefined) throw new RollcallError('NO_INSTANCE', 'not registered yet');
-    return registered.instance;
+    const registerResult = this.#registered;
+    if (registerResult === undefined) throw new RollcallError('NO_INSTANCE', 'not registered yet');
+    return registerResult.instance;
   }
 
   get revision(): number {
@@ -305,9 +305,9 @@ export class ServiceRegistration implements api.Registration {
     const { revision, drainWaitMs } = await this.#connection.call(plan, options);
     this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
     this.#claim.writtenSpec = spec;
-    const updated = { ...instance, ...spec, url: instanceUrl(spec), revision } as Instance;
-    this.#onWritten({ instance: updated, revision });
-    return updated;
+    const updatedInstance = { ...instance, ...spec, url: instanceUrl(spec), revision } as Instance;
+    this.#onWritten({ instance: updatedInstance, revision });
+    return updatedInstance;
   }
 
   /**
@@ -331,9 +331,9 @@ export class ServiceRegistration implements api.Registration {
     return this.instance;
   }
 
-  #onRegistered(registered: RegisterResult): void {
+  #onRegistered(registerResult: RegisterResult): void {
     if (this.#isEnded) return;
-    this.#registered = registered;
+    this.#registered = registerResult;
     this.#clusterEpoch = this.#connection.watches.history;
     this.#failures = 0;
     this.#authErrors.clear();
@@ -352,11 +352,11 @@ export class ServiceRegistration implements api.Registration {
       this.#listeners.push(connection.sessionManager.state.listen(() => this.#onSessionState()));
     if (this.#detectedAddress !== undefined)
       this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
-    const registered = { ...this.#registered!, history: this.#clusterEpoch };
-    this.#nodeWatch = new InstanceNodeWatch(connection.watches, registered, {
-      onChanged: (registered) => this.#onWritten(registered),
+    const registerResult = { ...this.#registered!, history: this.#clusterEpoch };
+    this.#nodeWatch = new InstanceNodeWatch(connection.watches, registerResult, {
+      onChanged: (registerResult) => this.#onWritten(registerResult),
       onMissing: () => this.#scheduleReregister(),
-      onReplaced: (reason, newHolder) => this.#onReplaced(reason, newHolder),
+      onReplaced: (reason, replacingInstance) => this.#onReplaced(reason, replacingInstance),
       onDeregistered: (reason) => void this.#end('DEREGISTERED', reason),
     });
     if (!this.#claim.options.static) this.#onSessionState();
@@ -367,9 +367,9 @@ export class ServiceRegistration implements api.Registration {
    * explicit, or if the new one has the same address and port (a restart of this server). Otherwise
    * it re-registers under the next generated ID.
    */
-  #onReplaced(reason: RollcallError, newHolder: Instance | undefined): void {
+  #onReplaced(reason: RollcallError, replacingInstance: Instance | undefined): void {
     const { address, port } = this.#claim.spec;
-    const isSameServer = newHolder?.address === address && newHolder.port === port;
+    const isSameServer = replacingInstance?.address === address && replacingInstance.port === port;
     if (isSameServer || this.#claim.alternativeIdCount === 0)
       return void this.#end('REPLACED', reason);
     const { service, id } = this;
@@ -383,8 +383,8 @@ export class ServiceRegistration implements api.Registration {
     this.#scheduleReregister();
   }
 
-  #onWritten(registered: RegisterResult): void {
-    if (registered.revision >= this.revision) this.#registered = registered;
+  #onWritten(registerResult: RegisterResult): void {
+    if (registerResult.revision >= this.revision) this.#registered = registerResult;
   }
 
   #stopListening(): void {

@@ -83,9 +83,9 @@ export class Registrations {
       addressDetector: this.#addressDetector,
     });
     checkOpen(options.signal);
-    const claim = { takeover: options.takeover === true, static: options.static === true };
+    const claimOptions = { takeover: options.takeover === true, static: options.static === true };
     const registrationDeps = this.#createRegistrationDeps(options, target);
-    const registration = new ServiceRegistration(registrationDeps, target.spec, claim);
+    const registration = new ServiceRegistration(registrationDeps, target.spec, claimOptions);
     this.#registrations.add(registration);
     await registration.start({ ...options, timeoutMs: deadline?.nextTimeoutMs() });
     if (target.detectedAddress === undefined)

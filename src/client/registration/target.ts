@@ -72,9 +72,9 @@ export async function resolveTarget(
     ...omitUndefined(context.options),
   };
   const boundAddress = server === undefined ? callerFields.address || undefined : hostPort.address;
-  const advertised = getAdvertisedAddress(callerFields);
-  const fields = { ...callerFields, address: advertised?.address ?? callerFields.address };
-  const port = advertised?.port ?? hostPort.port;
+  const advertisedAddress = getAdvertisedAddress(callerFields);
+  const fields = { ...callerFields, address: advertisedAddress?.address ?? callerFields.address };
+  const port = advertisedAddress?.port ?? hostPort.port;
   const spec = buildSpec(fields, { port, protocol: inferProtocol(server) }, context);
   checkSpec(spec);
   if (isConcreteAddress(fields.address))
@@ -118,10 +118,10 @@ function getCandidateIds(
  */
 function getAdvertisedAddress({ advertise }: CallerFields): AdvertisedAddress | undefined {
   if (advertise === undefined) return undefined;
-  const parsed = parseAdvertisedAddress(advertise);
-  if (typeof parsed === 'string')
-    throw new RollcallError('INVALID_ARGUMENT', `advertise ${parsed}`);
-  return parsed;
+  const parseResult = parseAdvertisedAddress(advertise);
+  if (typeof parseResult === 'string')
+    throw new RollcallError('INVALID_ARGUMENT', `advertise ${parseResult}`);
+  return parseResult;
 }
 
 /** The instance fields that the caller specified. Options take precedence over the target. */
@@ -197,11 +197,11 @@ async function waitUntilListening(
 function onceListening(server: ServerLike, deadline: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const removeListeners = (): void => {
-      server.off('listening', done);
+      server.off('listening', onDone);
       server.off('error', onError);
-      deadline.removeEventListener('abort', done);
+      deadline.removeEventListener('abort', onDone);
     };
-    const done = (): void => {
+    const onDone = (): void => {
       removeListeners();
       resolve();
     };
@@ -209,9 +209,9 @@ function onceListening(server: ServerLike, deadline: AbortSignal): Promise<void>
       removeListeners();
       reject(new RollcallError('INVALID_ARGUMENT', 'the server failed to listen', { cause }));
     };
-    server.once('listening', done);
+    server.once('listening', onDone);
     server.once('error', onError);
-    deadline.addEventListener('abort', done, { once: true });
+    deadline.addEventListener('abort', onDone, { once: true });
   });
 }
 

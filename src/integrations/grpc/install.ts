@@ -289,8 +289,8 @@ function parseChannelConfig({ experimental }: GrpcJs, options: ChannelOptions): 
   const config = JSON.parse(text) as BaseServiceConfig;
   const methodConfig = (config.methodConfig ?? []).map((method) => {
     const { timeout } = method as { readonly timeout?: unknown };
-    const parsed = typeof timeout === 'string' ? experimental.parseDuration(timeout) : null;
-    return parsed === null ? method : { ...method, timeout: parsed };
+    const parsedTimeout = typeof timeout === 'string' ? experimental.parseDuration(timeout) : null;
+    return parsedTimeout === null ? method : { ...method, timeout: parsedTimeout };
   });
   return { ...config, methodConfig: methodConfig as MethodConfig[] };
 }

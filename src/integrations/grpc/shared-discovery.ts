@@ -41,16 +41,16 @@ export interface SharedDiscoveryDeps {
 export type SubscribeToService = (service: string, listener: ServiceUpdateListener) => Disposable;
 
 export function createSharedDiscovery(deps: SharedDiscoveryDeps): SubscribeToService {
-  const byService = new Map<string, SharedServiceView>();
+  const viewsByService = new Map<string, SharedServiceView>();
   return (service, listener) => {
-    const sharedView = byService.get(service) ?? new SharedServiceView(service, deps);
-    byService.set(service, sharedView);
+    const sharedView = viewsByService.get(service) ?? new SharedServiceView(service, deps);
+    viewsByService.set(service, sharedView);
     // Wrap the listener, so that subscribing the same function twice creates two subscriptions.
     const wrappedListener: ServiceUpdateListener = (update) => listener(update);
     sharedView.add(wrappedListener);
     return {
       [Symbol.dispose]: () => {
-        if (sharedView.remove(wrappedListener)) byService.delete(service);
+        if (sharedView.remove(wrappedListener)) viewsByService.delete(service);
       },
     };
   };
@@ -251,9 +251,9 @@ const REQUIRED_EXPERIMENTAL_APIS = [
  * version's type. Only APIs that older versions also have are used.
  */
 export function toGrpcJs(library: GrpcLibrary): GrpcJs {
-  const missing = REQUIRED_EXPERIMENTAL_APIS.filter((name) => !(name in library.experimental));
-  if (missing.length === 0) return library as GrpcJs;
+  const missingApis = REQUIRED_EXPERIMENTAL_APIS.filter((name) => !(name in library.experimental));
+  if (missingApis.length === 0) return library as GrpcJs;
   throw new TypeError(
-    `unsupported grpc-js version: missing experimental.${missing.join(', experimental.')}`,
+    `unsupported grpc-js version: missing experimental.${missingApis.join(', experimental.')}`,
   );
 }

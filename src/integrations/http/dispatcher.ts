@@ -92,8 +92,14 @@ export class ServiceDispatcher extends Dispatcher {
   override destroy(error: Error | null): Promise<void>;
   override destroy(callback: Done): void;
   override destroy(error: Error | null, callback: Done): void;
-  override destroy(first?: Error | null | Done, second?: Done): Promise<void> | void {
-    const [error, callback] = typeof first === 'function' ? [null, first] : [first, second];
+  override destroy(
+    errorOrCallback?: Error | null | Done,
+    optionalCallback?: Done,
+  ): Promise<void> | void {
+    const [error, callback] =
+      typeof errorOrCallback === 'function'
+        ? [null, errorOrCallback]
+        : [errorOrCallback, optionalCallback];
     this.#shutdownPromise = this.#shutDown((target) => target.destroy(error ?? null));
     return resolveOrCallBack(this.#shutdownPromise, callback);
   }
@@ -128,12 +134,12 @@ export class ServiceDispatcher extends Dispatcher {
     const servicePools = new ServicePools(this.#discover(name), pool, (target) =>
       this.#forwardEvents(target),
     );
-    const evicted = this.#services.set(name, servicePools);
+    const evictedPools = this.#services.set(name, servicePools);
     // Close the evicted service's pools after its in-flight requests finish. This fails only if the
     // client is closing, which closes the service's `Discovery` anyway.
-    evicted
+    evictedPools
       ?.close()
-      .then(() => evicted.discovery.close())
+      .then(() => evictedPools.discovery.close())
       .catch(() => {});
     return servicePools;
   }
@@ -153,16 +159,18 @@ export class ServiceDispatcher extends Dispatcher {
     return source.discover(name);
   }
 
-  #forwardEvents<T extends Dispatcher>(to: T): T {
-    to.on('drain', (origin) => this.emit('drain', origin));
-    to.on('connect', (origin, targets) => this.emit('connect', origin, [this, ...targets]));
-    to.on('disconnect', (origin, targets, error) =>
+  #forwardEvents<T extends Dispatcher>(innerDispatcher: T): T {
+    innerDispatcher.on('drain', (origin) => this.emit('drain', origin));
+    innerDispatcher.on('connect', (origin, targets) =>
+      this.emit('connect', origin, [this, ...targets]),
+    );
+    innerDispatcher.on('disconnect', (origin, targets, error) =>
       this.emit('disconnect', origin, [this, ...targets], error),
     );
-    to.on('connectionError', (origin, targets, error) =>
+    innerDispatcher.on('connectionError', (origin, targets, error) =>
       this.emit('connectionError', origin, [this, ...targets], error),
     );
-    return to;
+    return innerDispatcher;
   }
 
   async #shutDown(
@@ -323,9 +331,11 @@ class Exchange {
     const { instance } = pickHandle;
     this.#triedIds.push(instance.id);
     const { handler, request } = this.#args;
-    const { origin: _, ...rest } = request;
+    const { origin: _, ...requestOptions } = request;
     const address = getHttpAddress(instance);
-    const path = rest.path.startsWith('/') ? `${address.base}${rest.path}` : rest.path;
+    const path = requestOptions.path.startsWith('/')
+      ? `${address.base}${requestOptions.path}`
+      : requestOptions.path;
     const attempt = new Attempt(pickHandle, {
       control: this.control,
       handler,
@@ -335,10 +345,10 @@ class Exchange {
       onFailed: (failure) => this.#onFailed(failure),
     });
     this.#attempt = attempt;
-    const headersTimeout = this.#deps.attemptTimeoutMs ?? rest.headersTimeout;
+    const headersTimeout = this.#deps.attemptTimeoutMs ?? requestOptions.headersTimeout;
     try {
       const pool = this.#deps.service.poolFor(instance);
-      return pool.dispatch({ ...rest, path, headersTimeout } as Request, attempt);
+      return pool.dispatch({ ...requestOptions, path, headersTimeout } as Request, attempt);
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
       attempt.onResponseError(this.control, error);
@@ -509,9 +519,9 @@ class RequestControl implements Controller {
   }
 
   get rawHeaders(): NonNullable<Controller['rawHeaders']> | null {
-    const raw = this.#current?.rawHeaders ?? null;
-    if (this.rewriteLocation === undefined || !Array.isArray(raw)) return raw;
-    return rewriteLocationHeaders(raw as Buffer[], this.rewriteLocation);
+    const rawHeaderList = this.#current?.rawHeaders ?? null;
+    if (this.rewriteLocation === undefined || !Array.isArray(rawHeaderList)) return rawHeaderList;
+    return rewriteLocationHeaders(rawHeaderList as Buffer[], this.rewriteLocation);
   }
 
   get rawTrailers(): NonNullable<Controller['rawTrailers']> | null {
@@ -569,24 +579,29 @@ interface LegacyHandler {
 /** Adapts a legacy handler to undici's current handler interface. */
 function adaptLegacyHandler(handler: Handler): Handler {
   if (handler.onRequestStart !== undefined) return handler;
-  const legacy = handler as LegacyHandler;
+  const legacyHandler = handler as LegacyHandler;
   return {
     onRequestStart: (controller) =>
-      legacy.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
+      legacyHandler.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
     onRequestUpgrade: (controller, status, _, socket) =>
-      legacy.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
-    onResponseStarted: () => legacy.onResponseStarted?.(),
+      legacyHandler.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
+    onResponseStarted: () => legacyHandler.onResponseStarted?.(),
     onResponseStart(controller, status, _, message = '') {
-      const raw = toRawHeaders<Buffer>(controller.rawHeaders);
-      const shouldContinue = legacy.onHeaders?.(status, raw, () => controller.resume(), message);
+      const rawHeaderList = toRawHeaders<Buffer>(controller.rawHeaders);
+      const shouldContinue = legacyHandler.onHeaders?.(
+        status,
+        rawHeaderList,
+        () => controller.resume(),
+        message,
+      );
       if (shouldContinue === false) controller.pause();
     },
     onResponseData(controller, chunk) {
-      if (legacy.onData?.(chunk) === false) controller.pause();
+      if (legacyHandler.onData?.(chunk) === false) controller.pause();
     },
     onResponseEnd: (controller) =>
-      legacy.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
-    onResponseError: (_, error) => legacy.onError?.(error),
+      legacyHandler.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
+    onResponseError: (_, error) => legacyHandler.onError?.(error),
   } as Handler;
 }
 

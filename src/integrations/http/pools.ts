@@ -73,8 +73,8 @@ export class Pools {
     };
     // `close()` rejects if the pool is destroyed in the meantime.
     this.#retired.set(pool, pool.close().then(onClosed, onClosed));
-    const [oldest] = this.#retired.keys();
-    if (this.#retired.size > RETIRED_POOLS_MAX) this.#destroyPool(oldest!);
+    const [oldestPool] = this.#retired.keys();
+    if (this.#retired.size > RETIRED_POOLS_MAX) this.#destroyPool(oldestPool!);
   }
 
   #destroyPool(pool: Pool): void {

@@ -47,11 +47,11 @@ const metricSetsByRegistry = new WeakMap<MetricRegistry, Map<string, MetricSet>>
  */
 export function instrument(discovery: api.Discovery, options: InstrumentOptions): Instrumented {
   const { registry, prefix = DEFAULT_PREFIX } = validateArguments(discovery, options);
-  const byPrefix = metricSetsByRegistry.get(registry) ?? new Map<string, MetricSet>();
-  metricSetsByRegistry.set(registry, byPrefix);
-  const metricSet = byPrefix.get(prefix) ?? new MetricSet(registry, prefix);
+  const metricSetsByPrefix = metricSetsByRegistry.get(registry) ?? new Map<string, MetricSet>();
+  metricSetsByRegistry.set(registry, metricSetsByPrefix);
+  const metricSet = metricSetsByPrefix.get(prefix) ?? new MetricSet(registry, prefix);
   const view = metricSet.add(discovery);
-  byPrefix.set(prefix, metricSet);
+  metricSetsByPrefix.set(prefix, metricSet);
   return { service: discovery.service, [Symbol.dispose]: () => metricSet.remove(view) };
 }
 
@@ -109,7 +109,9 @@ class MetricSet {
   }
 
   add(discovery: api.Discovery): InstrumentedView {
-    const missing = METRIC_DEFINITIONS.filter((definition) => !this.#isRegistered(definition));
+    const missingDefinitions = METRIC_DEFINITIONS.filter(
+      (definition) => !this.#isRegistered(definition),
+    );
     const { service } = discovery;
     if (this.#listOpenViews().some((view) => view.discovery.service === service)) {
       const message = `a view of ${service} is already instrumented: use another prefix for this one`;
@@ -117,7 +119,7 @@ class MetricSet {
     }
     const view = new InstrumentedView(discovery);
     this.#views.set(service, view);
-    for (const definition of missing) this.#register(definition);
+    for (const definition of missingDefinitions) this.#register(definition);
     return view;
   }
 
@@ -158,8 +160,8 @@ class MetricSet {
   }
 
   #isOwnMetric(name: string): boolean {
-    const existing = this.#registry.getSingleMetric(name);
-    return existing !== undefined && existing === this.#metrics.get(name);
+    const existingMetric = this.#registry.getSingleMetric(name);
+    return existingMetric !== undefined && existingMetric === this.#metrics.get(name);
   }
 
   #getMetricName({ name }: MetricDefinition): string {
@@ -288,8 +290,8 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
     label: 'state',
     help: 'Known instances by state, not counting suspects.',
     read: ({ description: { instances } }) => {
-      const confirmed = instances.filter(({ suspect }) => !suspect);
-      return samplesByLabel('state', countByLabel(INSTANCE_STATES, confirmed, 'state'));
+      const nonSuspectInstances = instances.filter(({ suspect }) => !suspect);
+      return samplesByLabel('state', countByLabel(INSTANCE_STATES, nonSuspectInstances, 'state'));
     },
   },
   {

@@ -70,20 +70,20 @@ function buildSpanOptions(
 
 async function runInSpan<T>(span: Span, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   let hasEnded = false;
-  const end = (...failure: readonly unknown[]): void => {
+  const endSpan = (...failure: readonly unknown[]): void => {
     if (hasEnded) return;
     hasEnded = true;
     for (const error of failure) recordError(span, error);
     span.end();
   };
-  const onAbort = (): void => end(signal.reason);
+  const onAbort = (): void => endSpan(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
   try {
     const result = await call();
-    end();
+    endSpan();
     return result;
   } catch (error) {
-    end(error);
+    endSpan(error);
     throw error;
   } finally {
     signal.removeEventListener('abort', onAbort);

@@ -57,15 +57,15 @@ export async function serve(
 ): Promise<RunningServer> {
   validateOptions(options);
   const adapter = await startAdapter(app, options);
-  const served = new ServedApp({ client, service, adapter, options });
+  const servedApp = new ServedApp({ client, service, adapter, options });
   try {
-    await served.start();
+    await servedApp.start();
   } catch (error) {
     // Ignore cleanup errors, because the caller needs to see the original registration error.
-    await served.stop().catch(() => undefined);
+    await servedApp.stop().catch(() => undefined);
     throw error;
   }
-  return served;
+  return servedApp;
 }
 
 async function startAdapter(app: App, options: ServeOptions): Promise<ServerAdapter> {

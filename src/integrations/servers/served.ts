@@ -174,10 +174,17 @@ export class ServedApp implements RunningServer {
 /** Builds the registration options, apart from the listen address and the state. */
 function buildRegisterOptions({ adapter, options }: ServedAppOptions) {
   const { id, advertise, takeover, static: isStatic, sessionTimeoutMs, graceMs } = options;
-  const session = { id, advertise, takeover, static: isStatic, sessionTimeoutMs, graceMs };
+  const registrationOptions = {
+    id,
+    advertise,
+    takeover,
+    static: isStatic,
+    sessionTimeoutMs,
+    graceMs,
+  };
   return {
     ...pickRegistrationFields(options),
-    ...session,
+    ...registrationOptions,
     protocol: options.protocol ?? adapter.protocol,
   };
 }

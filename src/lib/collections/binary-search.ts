@@ -3,14 +3,14 @@
  * true (the partition point); it must be false for all later items.
  */
 export function countBefore<Item>(
-  sorted: readonly Item[],
+  sortedItems: readonly Item[],
   isBefore: (item: Item) => boolean,
 ): number {
   let low = 0;
-  let high = sorted.length;
+  let high = sortedItems.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (isBefore(sorted[middle]!)) low = middle + 1;
+    if (isBefore(sortedItems[middle]!)) low = middle + 1;
     else high = middle;
   }
   return low;

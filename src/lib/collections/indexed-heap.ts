@@ -34,10 +34,10 @@ export class IndexedHeap<T extends HeapItem> {
   }
 
   remove(item: T): void {
-    const last = this.#items.pop()!;
-    if (last === item) return;
-    this.#setAt(last, item.heapIndex);
-    this.update(last);
+    const lastItem = this.#items.pop()!;
+    if (lastItem === item) return;
+    this.#setAt(lastItem, item.heapIndex);
+    this.update(lastItem);
   }
 
   #siftUp(item: T): void {

@@ -34,9 +34,9 @@ export class LruCache<K, V> {
     this.#entries.delete(key);
     this.#entries.set(key, value);
     if (this.#entries.size <= this.#capacity) return undefined;
-    const [[oldestKey, evicted]] = this.#entries as unknown as [[K, V]];
+    const [[oldestKey, evictedValue]] = this.#entries as unknown as [[K, V]];
     this.#entries.delete(oldestKey);
-    return evicted;
+    return evictedValue;
   }
 
   delete(key: K): void {

@@ -32,12 +32,13 @@ export async function writeFileAtomic<T>(
   mode: number,
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
-  const existing = await ignoreNotFound(stat(path));
-  if (existing?.isFile() === false) return await writeInPlace(path, write);
-  const target = existing === undefined ? await resolveDanglingLink(path) : await realpath(path);
+  const existingStats = await ignoreNotFound(stat(path));
+  if (existingStats?.isFile() === false) return await writeInPlace(path, write);
+  const target =
+    existingStats === undefined ? await resolveDanglingLink(path) : await realpath(path);
   const tempPath = `${target}.unfinished-${process.pid}-${randomBytes(TEMP_SUFFIX_BYTES).toString('hex')}`;
   try {
-    const result = await writeNewFile(tempPath, { mode, ownerStats: existing }, write);
+    const result = await writeNewFile(tempPath, { mode, ownerStats: existingStats }, write);
     await rename(tempPath, target);
     await syncDirectory(dirname(target));
     return result;
@@ -79,8 +80,10 @@ async function writeNewFile<T>(
  * Follows symlinks to the path at which the file would be created. The final target need not exist.
  */
 async function resolveDanglingLink(path: string): Promise<string> {
-  const next = await readlink(path).catch(() => undefined);
-  return next === undefined ? path : await resolveDanglingLink(resolve(dirname(path), next));
+  const linkTarget = await readlink(path).catch(() => undefined);
+  return linkTarget === undefined
+    ? path
+    : await resolveDanglingLink(resolve(dirname(path), linkTarget));
 }
 
 /** Resolves to undefined if the operation fails with ENOENT. */
@@ -108,13 +111,13 @@ export async function syncDirectory(path: string): Promise<void> {
  * file system supports them.
  */
 export async function copyDirectory(
-  from: string,
-  to: string,
+  sourceDir: string,
+  targetDir: string,
   shouldCopy: (name: string) => boolean = () => true,
 ): Promise<void> {
-  await mkdir(to);
-  for (const entry of await readdir(from, { withFileTypes: true })) {
-    const [source, target] = [join(from, entry.name), join(to, entry.name)];
+  await mkdir(targetDir);
+  for (const entry of await readdir(sourceDir, { withFileTypes: true })) {
+    const [source, target] = [join(sourceDir, entry.name), join(targetDir, entry.name)];
     if (!shouldCopy(entry.name)) continue;
     if (entry.isDirectory()) await copyDirectory(source, target);
     else if (entry.isFile()) await copyFile(source, target, constants.COPYFILE_FICLONE);

@@ -44,8 +44,8 @@ export function parseEndpoint(text: string): string | undefined {
  * string, in which an IPv6 address has no brackets.
  */
 export function extractHost(endpoint: string): string {
-  const colon = endpoint.lastIndexOf(':');
-  return colon < 0 ? endpoint : endpoint.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
+  const colonIndex = endpoint.lastIndexOf(':');
+  return colonIndex < 0 ? endpoint : endpoint.slice(0, colonIndex).replace(/^\[(.*)\]$/, '$1');
 }
 
 /** Formats the remote address and port of a socket for log messages. */
@@ -66,8 +66,8 @@ export function isPort(value: number): boolean {
  * other addresses unchanged.
  */
 export function unmapIpv4(address: string): string {
-  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address);
-  return mapped?.[1] ?? address;
+  const mappedMatch = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address);
+  return mappedMatch?.[1] ?? address;
 }
 
 /**
@@ -105,8 +105,10 @@ const IPV6_GROUPS = 8;
 const MAPPED_PREFIX = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 export function parseIp(text: string): IpAddress | undefined {
-  const parsed = text.includes(':') ? parseIpv6(text) : parseIpv4(text);
-  return parsed !== undefined && isMapped(parsed) ? parsed.slice(MAPPED_PREFIX.length) : parsed;
+  const addressBytes = text.includes(':') ? parseIpv6(text) : parseIpv4(text);
+  return addressBytes !== undefined && isMapped(addressBytes)
+    ? addressBytes.slice(MAPPED_PREFIX.length)
+    : addressBytes;
 }
 
 /**
@@ -114,13 +116,13 @@ export function parseIp(text: string): IpAddress | undefined {
  * address.
  */
 export function parseIpRange(text: string): IpRange | undefined {
-  const slash = text.indexOf('/');
-  const address = parseIp(slash < 0 ? text : text.slice(0, slash));
+  const slashIndex = text.indexOf('/');
+  const address = parseIp(slashIndex < 0 ? text : text.slice(0, slashIndex));
   if (address === undefined) return undefined;
-  if (slash < 0) return { address, bits: address.length * 8 };
-  const prefixLength = parseDecimal(text.slice(slash + 1), IPV6_BYTES * 8);
+  if (slashIndex < 0) return { address, bits: address.length * 8 };
+  const prefixLength = parseDecimal(text.slice(slashIndex + 1), IPV6_BYTES * 8);
   if (prefixLength === undefined) return undefined;
-  const isMappedIpv4 = address.length === IPV4_BYTES && text.slice(0, slash).includes(':');
+  const isMappedIpv4 = address.length === IPV4_BYTES && text.slice(0, slashIndex).includes(':');
   const bits = isMappedIpv4 ? prefixLength - MAPPED_PREFIX.length * 8 : prefixLength;
   return bits >= 0 && bits <= address.length * 8 ? { address, bits } : undefined;
 }
@@ -155,13 +157,14 @@ function parseIpv4(text: string): number[] | undefined {
 
 function parseIpv6(text: string): number[] | undefined {
   const halves = text.split('::');
-  const head = parseGroups(halves[0]!, halves.length === 1);
-  if (head === undefined || halves.length > 2) return undefined;
-  if (halves.length === 1) return head.length === IPV6_BYTES ? head : undefined;
-  const tail = parseGroups(halves[1]!, true);
-  if (tail === undefined || head.length + tail.length > IPV6_BYTES - 2) return undefined;
-  const zeros = new Array<number>(IPV6_BYTES - head.length - tail.length).fill(0);
-  return [...head, ...zeros, ...tail];
+  const leadingBytes = parseGroups(halves[0]!, halves.length === 1);
+  if (leadingBytes === undefined || halves.length > 2) return undefined;
+  if (halves.length === 1) return leadingBytes.length === IPV6_BYTES ? leadingBytes : undefined;
+  const trailingBytes = parseGroups(halves[1]!, true);
+  if (trailingBytes === undefined || leadingBytes.length + trailingBytes.length > IPV6_BYTES - 2)
+    return undefined;
+  const zeros = new Array<number>(IPV6_BYTES - leadingBytes.length - trailingBytes.length).fill(0);
+  return [...leadingBytes, ...zeros, ...trailingBytes];
 }
 
 /**
@@ -175,9 +178,9 @@ function parseGroups(text: string, isLastPart: boolean): number[] | undefined {
   const bytes: number[] = [];
   for (const [i, group] of groups.entries()) {
     const isDotted = isLastPart && i === groups.length - 1 && group.includes('.');
-    const parsed = isDotted ? parseIpv4(group) : parseGroup(group);
-    if (parsed === undefined) return undefined;
-    bytes.push(...parsed);
+    const groupBytes = isDotted ? parseIpv4(group) : parseGroup(group);
+    if (groupBytes === undefined) return undefined;
+    bytes.push(...groupBytes);
   }
   return bytes;
 }

@@ -18,14 +18,14 @@ export function startTimer(time: Timers, ms: number, callback: () => void): Canc
 /** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
 export function sleep(time: Timers, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const done = (): void => {
+    const finishSleep = (): void => {
       cancel();
-      signal?.removeEventListener('abort', done);
+      signal?.removeEventListener('abort', finishSleep);
       resolve();
     };
-    const cancel = startTimer(time, ms, done);
-    signal?.addEventListener('abort', done, { once: true });
-    if (signal?.aborted === true) done();
+    const cancel = startTimer(time, ms, finishSleep);
+    signal?.addEventListener('abort', finishSleep, { once: true });
+    if (signal?.aborted === true) finishSleep();
   });
 }
 

@@ -56,8 +56,8 @@ const EMPTY_RESPONSE: CompatResponse = {};
  */
 const REGISTER: typeof CATALOG_OPERATIONS.Register = {
   ...CATALOG_OPERATIONS.Register,
-  toRequest: (message, frame, caller) =>
-    CATALOG_OPERATIONS.Register.toRequest(message, frame, {
+  toRequest: (message, header, caller) =>
+    CATALOG_OPERATIONS.Register.toRequest(message, header, {
       ...caller,
       allowedReservedTag: CONSUL_METADATA_TAG,
     }),
@@ -111,22 +111,22 @@ async function register(
   allowlist: CheckAllowlist,
 ): Promise<CompatResponse> {
   const principal = toPrincipal(request);
-  const { ttlMs, ...submitted } = parseRegistration(
+  const { ttlMs, ...submittedRegistration } = parseRegistration(
     parseJsonBody(await request.text()),
     request.address,
     allowlist,
   );
   // Check the effective namespace, because a token can be bound to a namespace too.
   if (
-    getConsulMetadata(submitted)!.probes !== undefined &&
+    getConsulMetadata(submittedRegistration)!.probes !== undefined &&
     resolveNamespaceRoot(principal) !== ROOT
   )
     throw invalidArgument(
       'HTTP and TCP checks are supported only in the default namespace: use a TTL check',
     );
   const registration = mergeWithPrevious(
-    submitted,
-    await findAgentInstance(request, deps, submitted.id),
+    submittedRegistration,
+    await findAgentInstance(request, deps, submittedRegistration.id),
   );
   const address = registration.address || resolveClientAddress(request.address, deps.service);
   const fields = {
@@ -150,19 +150,20 @@ async function register(
  */
 function mergeWithPrevious(
   registration: Omit<Registration, 'ttlMs'>,
-  previous: Instance | undefined,
+  previousInstance: Instance | undefined,
 ): Omit<Registration, 'ttlMs'> {
-  const metadata = previous && getConsulMetadata(previous);
-  if (metadata === undefined || previous!.service !== registration.service) return registration;
+  const metadata = previousInstance && getConsulMetadata(previousInstance);
+  if (metadata === undefined || previousInstance!.service !== registration.service)
+    return registration;
   const { maintenance } = metadata;
   const hasTtlCheck =
     metadata.ttlMs !== undefined && getConsulMetadata(registration)!.ttlMs !== undefined;
-  const isDown = maintenance !== undefined || (hasTtlCheck && previous!.state === 'DOWN');
+  const isDown = maintenance !== undefined || (hasTtlCheck && previousInstance!.state === 'DOWN');
   const state = isDown ? 'DOWN' : hasTtlCheck ? 'UP' : registration.state;
-  const passing = getConsulMetadata(registration)!.passing?.map(
+  const checkResults = getConsulMetadata(registration)!.passing?.map(
     (_, i) => metadata.passing?.[i] ?? state === 'UP',
   );
-  return { ...withConsulMetadata(registration, { maintenance, passing }), state };
+  return { ...withConsulMetadata(registration, { maintenance, passing: checkResults }), state };
 }
 
 /**
@@ -193,12 +194,12 @@ async function registerStatic(
     if (isRollcallError(error, 'DENIED')) return { node: undefined };
     throw error;
   });
-  const current = node && decodeSpec(spec.service, spec.id, node.data!);
+  const storedSpec = node && decodeSpec(spec.service, spec.id, node.data!);
   const isStatic = Number(node?.stat?.owner ?? 0) === 0;
   if (
-    current !== undefined &&
+    storedSpec !== undefined &&
     isStatic &&
-    matchesStoredSpec(spec, { instance: current, data: node!.data! })
+    matchesStoredSpec(spec, { instance: storedSpec, data: node!.data! })
   )
     return;
   await run(REGISTER, message, principal);
@@ -295,8 +296,10 @@ const CHECK_ID = /^service:(.+?)(?::(\d+))?$/;
  * a service ID can also end in a number.
  */
 function candidateInstanceIds(checkId: string, address: string): string[] {
-  const [, short = checkId] = CHECK_ID.exec(checkId) ?? [];
-  return [checkId.replace(/^service:/, ''), short].map((id) => toCatalogId(id, address));
+  const [, idWithoutCheckNumber = checkId] = CHECK_ID.exec(checkId) ?? [];
+  return [checkId.replace(/^service:/, ''), idWithoutCheckNumber].map((id) =>
+    toCatalogId(id, address),
+  );
 }
 
 async function reportCheck(
@@ -314,24 +317,27 @@ async function reportCheck(
   const instance = instances.find(({ id }) => ids.includes(id));
   if (instance && (await tryRenew(request, deps, { instance, report: reportFor(instance) })))
     return EMPTY_RESPONSE;
-  const cached = ids
+  const cachedRegistration = ids
     .map((id) => registrationCache(deps).peek(registrationKey(request, id)))
     .find(Boolean);
   // A check update restores an expired registration, but never displaces a newer one with the same
   // ID.
   const hasSuccessor = instance !== undefined && instance.suspect !== true;
   // Consul clients register again when they receive this error.
-  if (cached === undefined || hasSuccessor)
+  if (cachedRegistration === undefined || hasSuccessor)
     throw new RollcallError(
       'NO_INSTANCE',
       `Unknown check "${checkId}": register its service again`,
     );
   // The registration expired, so restore it with all checks failing, and then apply this check
   // report.
-  const expired = withConsulMetadata(cached, {
-    passing: getConsulMetadata(cached)!.passing?.map(() => false),
+  const expiredRegistration = withConsulMetadata(cachedRegistration, {
+    passing: getConsulMetadata(cachedRegistration)!.passing?.map(() => false),
   });
-  const { updated, isHealthy } = applyCheckReport(expired, reportFor(cached));
+  const { updated, isHealthy } = applyCheckReport(
+    expiredRegistration,
+    reportFor(cachedRegistration),
+  );
   const state = toStateEnum(isHealthy ? 'UP' : 'DOWN');
   await registerWithTtl(request, deps, { ...updated, state, takeover: false });
   return EMPTY_RESPONSE;
@@ -351,12 +357,15 @@ function applyCheckReport<Service extends Pick<Instance, 'tags'>>(
   service: Service,
   { check, isAlive }: CheckReport,
 ): { readonly updated: Service; readonly isHealthy: boolean } {
-  const previous = getConsulMetadata(service)?.passing;
-  if (previous === undefined) return { updated: service, isHealthy: isAlive };
-  const passing = previous.map((wasPassing, i) =>
+  const previousResults = getConsulMetadata(service)?.passing;
+  if (previousResults === undefined) return { updated: service, isHealthy: isAlive };
+  const checkResults = previousResults.map((wasPassing, i) =>
     check === undefined || check === i + 1 ? isAlive : wasPassing,
   );
-  return { updated: withConsulMetadata(service, { passing }), isHealthy: passing.every(Boolean) };
+  return {
+    updated: withConsulMetadata(service, { passing: checkResults }),
+    isHealthy: checkResults.every(Boolean),
+  };
 }
 
 /**
@@ -369,8 +378,8 @@ async function tryRenew(
 ): Promise<boolean> {
   const isInService = getConsulMetadata(instance)!.maintenance === undefined;
   try {
-    await ttlRegistrations.renew(instance, toTtlCaller(request), (current) => {
-      const { updated, isHealthy } = applyCheckReport(current, report);
+    await ttlRegistrations.renew(instance, toTtlCaller(request), (currentInstance) => {
+      const { updated, isHealthy } = applyCheckReport(currentInstance, report);
       return { ...updated, state: isHealthy && isInService ? 'UP' : 'DOWN' };
     });
     return true;
@@ -393,8 +402,8 @@ async function setMaintenance(
   const isEnabled = request.query.get('enable') === 'true';
   const maintenance = isEnabled ? (request.query.get('reason') ?? '') : undefined;
   const state = isEnabled || getConsulMetadata(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
-  const applyMaintenance = (current: Instance) =>
-    ({ ...withConsulMetadata(current, { maintenance }), state }) as const;
+  const applyMaintenance = (currentInstance: Instance) =>
+    ({ ...withConsulMetadata(currentInstance, { maintenance }), state }) as const;
   if (getConsulMetadata(instance)!.ttlMs !== undefined)
     return void (await deps.ttlRegistrations.renew(
       instance,

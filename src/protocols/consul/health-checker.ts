@@ -77,12 +77,12 @@ export class ConsulHealthChecker {
     }
     this.#isScanning = false;
     const nowMs = this.#deps.time.nowMs();
-    const due = [...this.#targets.values()].filter(
+    const dueTargets = [...this.#targets.values()].filter(
       (target) => !target.isProbing && target.dueMs <= nowMs,
     );
     // Run the most overdue checks first.
-    due.sort((a, b) => a.dueMs - b.dueMs);
-    for (const target of due.slice(0, CONSUL_CHECKS_AT_ONCE_MAX - this.#checksInFlight)) {
+    dueTargets.sort((a, b) => a.dueMs - b.dueMs);
+    for (const target of dueTargets.slice(0, CONSUL_CHECKS_AT_ONCE_MAX - this.#checksInFlight)) {
       target.dueMs = nowMs + checkIntervalMs(target.probes);
       void this.#runCheck(target);
     }
@@ -91,8 +91,8 @@ export class ConsulHealthChecker {
   async #refreshTargets(): Promise<void> {
     const { catalogCache, service } = this.#deps;
     const { services } = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
-    const reachable = service.members().filter((member) => member.reachable);
-    const names = reachable.map(({ status }) => status.name).sort();
+    const reachableMembers = service.members().filter((member) => member.reachable);
+    const names = reachableMembers.map(({ status }) => status.name).sort();
     const members = names.join();
     if (services === this.#services && members === this.#memberNames) return;
     const selfName = service.status().self.name;
@@ -147,9 +147,9 @@ export class ConsulHealthChecker {
     const owner = await ttlRegistrations.resolveCheckOwner(instance, delegatedChecks(metadata)!);
     if (result === 'timedOut')
       return ttlRegistrations.reportTimeout(instance, owner, detectionMs(probes));
-    await ttlRegistrations.renew(instance, owner, (current) => {
-      const isAvailable = isUp && getConsulMetadata(current)?.maintenance === undefined;
-      return { ...current, state: isAvailable ? 'UP' : 'DOWN' };
+    await ttlRegistrations.renew(instance, owner, (currentInstance) => {
+      const isAvailable = isUp && getConsulMetadata(currentInstance)?.maintenance === undefined;
+      return { ...currentInstance, state: isAvailable ? 'UP' : 'DOWN' };
     });
   }
 }

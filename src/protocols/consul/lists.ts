@@ -48,11 +48,11 @@ export function serviceBody(
   time: Clock,
 ): Promise<Buffer> {
   return bodies.get(instances, JSON.stringify([endpoint, passingOnly, tags]), () => {
-    const tagged =
+    const taggedInstances =
       tags.length === 0 ? instances : instances.filter((instance) => hasTags(instance, tags));
-    const routed = effectiveInstances(tagged, parseSplit(settings), WEIGHTS);
-    const listed = passingOnly ? routed.filter(receivesTraffic) : routed;
-    return encodeInSlices(jsonArray(listed, ENTRY_TEXT[endpoint]), time);
+    const routedInstances = effectiveInstances(taggedInstances, parseSplit(settings), WEIGHTS);
+    const listedInstances = passingOnly ? routedInstances.filter(receivesTraffic) : routedInstances;
+    return encodeInSlices(jsonArray(listedInstances, ENTRY_TEXT[endpoint]), time);
   });
 }
 
@@ -67,10 +67,10 @@ function hasTags(instance: Instance, requiredTags: readonly string[]): boolean {
 /** Returns the response body for /v1/health/state/STATE: all health checks in the given state. */
 export function checksBody({ services, splits }: Catalog, state: string, time: Clock) {
   return bodies.get(services, `checks ${state}`, () => {
-    const listed = [...services]
+    const listedInstances = [...services]
       .flatMap(([name, instances]) => effectiveInstances(instances, splits.get(name), WEIGHTS))
       .filter((instance) => state === 'any' || toCheckStatus(instance) === state);
-    return encodeInSlices(jsonArray(listed, checkText), time);
+    return encodeInSlices(jsonArray(listedInstances, checkText), time);
   });
 }
 

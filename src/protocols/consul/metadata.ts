@@ -123,8 +123,8 @@ export function toCatalogTags(
  * Converts a Consul weight to a Rollcall weight. The default is 1 in Consul and 100 here, and both
  * must receive the same share of traffic.
  */
-export function fromConsulWeight(passing: number): number {
-  return passing * FIELD_DEFAULTS.weight;
+export function fromConsulWeight(consulWeight: number): number {
+  return consulWeight * FIELD_DEFAULTS.weight;
 }
 
 /** Converts a Rollcall weight back to a Consul weight. The inverse of `fromConsulWeight`. */
@@ -136,8 +136,8 @@ export function toConsulWeight({ weight }: Pick<Instance, 'weight'>): number {
  * Builds the catalog ID from a Consul service ID and its source address. Slashes are escaped
  * because catalog IDs cannot contain them.
  */
-export function toCatalogId(id: string, from: string): string {
-  return `${id.replaceAll('%', '%25').replaceAll('/', '%2F')}@${from}`;
+export function toCatalogId(id: string, sourceAddress: string): string {
+  return `${id.replaceAll('%', '%25').replaceAll('/', '%2F')}@${sourceAddress}`;
 }
 
 /** Returns a copy of the instance with the given changes applied to its Consul metadata. */
@@ -146,9 +146,9 @@ export function withConsulMetadata<Tagged extends Pick<Instance, 'tags'>>(
   changes: Pick<ConsulMetadata, 'passing'> & { readonly maintenance?: string | undefined },
 ): Tagged {
   const { maintenance, ...metadata } = { ...getConsulMetadata(instance)!, ...changes };
-  const updated = maintenance === undefined ? metadata : { ...metadata, maintenance };
+  const updatedMetadata = maintenance === undefined ? metadata : { ...metadata, maintenance };
   return {
     ...instance,
-    tags: { ...instance.tags, [CONSUL_METADATA_TAG]: JSON.stringify(updated) },
+    tags: { ...instance.tags, [CONSUL_METADATA_TAG]: JSON.stringify(updatedMetadata) },
   };
 }

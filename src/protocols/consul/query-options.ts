@@ -44,17 +44,18 @@ export interface WaitOptions {
  * number from 0 to 1, used for jitter.
  */
 export function parseWaitOptions(query: URLSearchParams, random: number): WaitOptions | undefined {
-  const after = Number(query.get('index') || 0);
-  if (!Number.isSafeInteger(after) || after < 0) throw invalidArgument('Invalid index');
+  const blockingIndex = Number(query.get('index') || 0);
+  if (!Number.isSafeInteger(blockingIndex) || blockingIndex < 0)
+    throw invalidArgument('Invalid index');
   const waitText = query.get('wait') ?? '';
   // Match Go's duration parser, which Consul uses: a number without a unit is invalid, except 0.
   const waitMs =
     /^\d+$/.test(waitText) && waitText !== '0' ? undefined : parseDuration(waitText || '0');
   if (waitMs === undefined)
     throw invalidArgument(`Invalid wait time "${waitText}": use a duration such as 10s or 5m`);
-  if (after === 0) return undefined;
+  if (blockingIndex === 0) return undefined;
   const cappedWaitMs = Math.min(waitMs || WAIT_MS_DEFAULT, HTTP_WAIT_MS_MAX);
-  return { after, waitMs: cappedWaitMs * (1 + random * WAIT_JITTER_FRACTION) };
+  return { after: blockingIndex, waitMs: cappedWaitMs * (1 + random * WAIT_JITTER_FRACTION) };
 }
 
 export interface Filter {
@@ -77,7 +78,7 @@ export function parseFilter(query: URLSearchParams): Filter {
         `"${name}" is not supported by the Consul API of Rollcall: remove it and filter by "tag"`,
       );
   const tags = query.getAll('tag').map((tag) => tag.toLowerCase());
-  const passing = query.get('passing');
-  const passingOnly = passing !== null && passing !== 'false' && passing !== '0';
+  const passingParam = query.get('passing');
+  const passingOnly = passingParam !== null && passingParam !== 'false' && passingParam !== '0';
   return { tags: [...new Set(tags)].sort(), passingOnly };
 }

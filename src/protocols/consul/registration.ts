@@ -159,8 +159,12 @@ function parseChecks(fields: JsonFields, allowlist: CheckAllowlist): Checks | un
   const probes = checks.flatMap(({ probe }) => probe ?? []);
   const ttls = checks.flatMap(({ ttlMs }) => ttlMs ?? []);
   if (probes.length === 0) {
-    const passing = checks.map((check) => check.isPassing);
-    return { ttlMs: Math.min(...ttls), isPassing, ...(passing.length > 1 && { passing }) };
+    const checkResults = checks.map((check) => check.isPassing);
+    return {
+      ttlMs: Math.min(...ttls),
+      isPassing,
+      ...(checkResults.length > 1 && { passing: checkResults }),
+    };
   }
   if (ttls.length > 0)
     throw invalidArgument('a service can have either TTL checks or HTTP/TCP checks, not both');
@@ -179,14 +183,14 @@ function parseCheck(check: JsonFields, allowlist: CheckAllowlist): Check {
         `${name} checks need a local Consul agent, which Rollcall does not have: ` +
           'use a TTL check, and have the service report that it passes',
       );
-  const status = isPassing(readString(check, 'Status') || 'critical');
+  const isInitiallyPassing = isPassing(readString(check, 'Status') || 'critical');
   if (readString(check, 'HTTP') || readString(check, 'TCP'))
-    return parseProbeCheck(check, status, allowlist);
+    return parseProbeCheck(check, isInitiallyPassing, allowlist);
   const ttl = readString(check, 'TTL');
   const ttlMs = parseDuration(ttl);
   if (ttlMs === undefined || ttlMs === 0)
     throw invalidArgument(`TTL must be a duration, not "${ttl}"`);
-  return { ttlMs, isPassing: status };
+  return { ttlMs, isPassing: isInitiallyPassing };
 }
 
 function parseProbeCheck(check: JsonFields, isPassing: boolean, allowlist: CheckAllowlist): Check {

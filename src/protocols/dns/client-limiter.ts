@@ -65,8 +65,8 @@ export class DnsClientLimiter {
 
   isAllowed(address: string): boolean {
     // Strip the zone ID of a link-local address, which only names a local interface.
-    const parsed = parseIp(address.split('%', 1)[0]!);
-    return parsed !== undefined && this.#ranges.some((range) => isInRange(parsed, range));
+    const parsedIp = parseIp(address.split('%', 1)[0]!);
+    return parsedIp !== undefined && this.#ranges.some((range) => isInRange(parsedIp, range));
   }
 
   admit(address: string, nowMs: number): Admission {

@@ -62,7 +62,7 @@ export class DnsHandler {
     metrics,
     logger,
     settings = {},
-    enabledProtocols: otherListeners = [],
+    enabledProtocols = [],
     deps,
   }: DnsHandlerOptions) {
     const onFault = createFaultHandler(logger);
@@ -82,7 +82,7 @@ export class DnsHandler {
       catalogCache: this.#catalogCache,
       serviceCache,
       serviceIndex: this.#serviceIndex,
-      zones: otherListeners.includes('consul') ? [configuredZone, CONSUL_ZONE] : [configuredZone],
+      zones: enabledProtocols.includes('consul') ? [configuredZone, CONSUL_ZONE] : [configuredZone],
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),
     });
   }
@@ -167,11 +167,11 @@ export class DnsHandler {
     if (this.#waitingQueries >= DNS_WAITING_MAX) return Promise.resolve(false);
     this.#waitingQueries += 1;
     return new Promise((resolve) => {
-      const finish = (isKnown: boolean): void => {
+      const finish = (isIndexReady: boolean): void => {
         cancelTimeout();
         unsubscribe();
         this.#waitingQueries -= 1;
-        resolve(isKnown);
+        resolve(isIndexReady);
       };
       const cancelTimeout = this.deps.after(DNS_WAIT_MS_MAX, () => finish(false));
       const unsubscribe = this.#serviceIndex.whenReady(() => finish(true));

@@ -48,12 +48,16 @@ function filterBySelector(
   if (selector !== 'primary') return instances.filter((instance) => hasTag(instance, selector));
   // If several instances are tagged as primary, choose the most recently updated one, because a
   // former primary may not know yet that it has lost the role.
-  const [first, ...others] = instances.filter(
+  const [firstPrimary, ...otherPrimaries] = instances.filter(
     (instance) => isHealthy(instance) && instance.tags.role === 'primary',
   );
-  if (first === undefined) return [];
+  if (firstPrimary === undefined) return [];
   return [
-    others.reduce((last, instance) => (instance.revision > last.revision ? instance : last), first),
+    otherPrimaries.reduce(
+      (newestPrimary, instance) =>
+        instance.revision > newestPrimary.revision ? instance : newestPrimary,
+      firstPrimary,
+    ),
   ];
 }
 

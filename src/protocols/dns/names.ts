@@ -59,23 +59,27 @@ export function parseName(name: string, index: ServiceIndex): ParsedName | undef
 }
 
 function parseSrvName(name: string, index: ServiceIndex): ParsedName | undefined {
-  const last = name.lastIndexOf('._');
-  if (last < 0) return undefined;
-  const service = index.find(name.slice(1, last));
-  const isProtocol = PROTOCOLS.includes(name.slice(last + 1));
-  const selector = isProtocol ? '' : name.slice(last + 2);
+  const lastLabelStart = name.lastIndexOf('._');
+  if (lastLabelStart < 0) return undefined;
+  const service = index.find(name.slice(1, lastLabelStart));
+  const isProtocol = PROTOCOLS.includes(name.slice(lastLabelStart + 1));
+  const selector = isProtocol ? '' : name.slice(lastLabelStart + 2);
   return service === undefined ? undefined : { type: 'service', service, selector };
 }
 
 /** Parses TAG.SERVICE. Both parts may contain dots, so the longest existing service name wins. */
 function parseTaggedName(name: string, index: ServiceIndex): ParsedName | undefined {
-  for (let from = 0; ; ) {
-    const service = index.find(name.slice(from));
+  for (let serviceNameStart = 0; ; ) {
+    const service = index.find(name.slice(serviceNameStart));
     if (service !== undefined)
-      return { type: 'service', service, selector: name.slice(0, Math.max(0, from - 1)) };
-    const dot = name.indexOf('.', from);
+      return {
+        type: 'service',
+        service,
+        selector: name.slice(0, Math.max(0, serviceNameStart - 1)),
+      };
+    const dot = name.indexOf('.', serviceNameStart);
     if (dot < 0) return undefined;
-    from = dot + 1;
+    serviceNameStart = dot + 1;
   }
 }
 

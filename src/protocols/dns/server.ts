@@ -89,7 +89,7 @@ function listen(
     // Responses always go to an IP address, so skip name resolution.
     lookup: (host, _, callback) => callback(null, host, family),
   });
-  socket.on('message', (message, from) => receive(handler, socket, message, from));
+  socket.on('message', (message, remoteInfo) => receive(handler, socket, message, remoteInfo));
   return new Promise((resolve, reject) => {
     socket.once('error', reject);
     socket.bind({ address, port }, () => {
@@ -105,15 +105,15 @@ function receive(
   handler: DnsHandler,
   socket: PacketSocket,
   message: Buffer,
-  from: RemoteInfo,
+  remoteInfo: RemoteInfo,
 ): void {
-  const client = handler.clientLimiter.admit(unmapIpv4(from.address), handler.deps.nowMs());
+  const client = handler.clientLimiter.admit(unmapIpv4(remoteInfo.address), handler.deps.nowMs());
   if (client === 'silent') return handler.ignore();
   const response =
     client === 'refused' ? handler.refuse(message) : handler.handleQuery({ message, client });
   if (response instanceof Promise)
-    void response.then((asyncResponse) => send(socket, asyncResponse, from));
-  else if (response !== undefined) send(socket, response, from);
+    void response.then((asyncResponse) => send(socket, asyncResponse, remoteInfo));
+  else if (response !== undefined) send(socket, response, remoteInfo);
 }
 
 /**
@@ -175,16 +175,16 @@ async function waitForAdmission(handler: DnsHandler, address: string): Promise<D
 }
 
 async function* readQueries(socket: Socket): AsyncIterable<Buffer> {
-  let buffered: Buffer = Buffer.alloc(0);
+  let unparsedBytes: Buffer = Buffer.alloc(0);
   for await (const chunk of socket as AsyncIterable<Buffer>) {
-    buffered = buffered.length === 0 ? chunk : Buffer.concat([buffered, chunk]);
-    while (buffered.length >= 2) {
-      const length = buffered.readUInt16BE(0);
+    unparsedBytes = unparsedBytes.length === 0 ? chunk : Buffer.concat([unparsedBytes, chunk]);
+    while (unparsedBytes.length >= 2) {
+      const length = unparsedBytes.readUInt16BE(0);
       if (length < HEADER_BYTES || length > QUERY_BYTES_MAX)
         throw new Error('invalid DNS query length');
-      if (buffered.length < 2 + length) break;
-      yield buffered.subarray(2, 2 + length);
-      buffered = buffered.subarray(2 + length);
+      if (unparsedBytes.length < 2 + length) break;
+      yield unparsedBytes.subarray(2, 2 + length);
+      unparsedBytes = unparsedBytes.subarray(2 + length);
     }
   }
 }

@@ -35,9 +35,9 @@ export class DnsServiceCache {
    */
   add(service: string, principal: Principal, instances: Instances): CachedService | undefined {
     if (this.#access.dependsOnAddress) return undefined;
-    const existing = this.#entries.get(service);
-    if (existing?.instances === instances) return existing;
-    existing?.stop();
+    const existingEntry = this.#entries.get(service);
+    if (existingEntry?.instances === instances) return existingEntry;
+    existingEntry?.stop();
     this.#entries.delete(service);
     const entry = new CacheEntry(
       this.#access,

@@ -77,8 +77,10 @@ export class Zone {
     { cachedReplies }: DnsClient,
     bytesMax: number,
   ): Reply | undefined {
-    const last = cachedReplies.get(`${name} ${type} ${bytesMax}`);
-    return last !== undefined && last.service.instances === last.instances ? last.reply : undefined;
+    const cachedEntry = cachedReplies.get(`${name} ${type} ${bytesMax}`);
+    return cachedEntry !== undefined && cachedEntry.service.instances === cachedEntry.instances
+      ? cachedEntry.reply
+      : undefined;
   }
 
   /**
@@ -134,8 +136,9 @@ export class Zone {
     // If the name refers to a service that the client may read (`web` for `_web._tcp` or
     // `canary.web`), report it as nonexistent rather than denied, even though that service is not
     // registered.
-    const find = (service: string) => (mayRead(service) ? service : undefined);
-    if (parseName(name, { find, hasSuffix: () => false }) !== undefined) return 'absent';
+    const findIfReadable = (service: string) => (mayRead(service) ? service : undefined);
+    if (parseName(name, { find: findIfReadable, hasSuffix: () => false }) !== undefined)
+      return 'absent';
     const denial = member.access.checkAccess(identities, 'read', servicePath(name));
     return denial === undefined ? 'absent' : 'denied';
   }
@@ -148,10 +151,10 @@ export class Zone {
     const { name, type, end } = context.question;
     const replies = this.#replies.get(instances) ?? new Map<string, Reply>();
     this.#replies.set(instances, replies);
-    const write = (bytesMax: number): Reply => {
+    const getOrEncodeReply = (bytesMax: number): Reply => {
       const key = `${name} ${type} ${bytesMax}`;
-      const cached = replies.get(key);
-      if (cached !== undefined) return cached;
+      const cachedReply = replies.get(key);
+      if (cachedReply !== undefined) return cachedReply;
       const format = { split: parseSplit(settings), ...(type !== TYPE.SRV && UNWEIGHTED) };
       const content = this.#instanceContent(selectEndpoints(instances, selector, format), context);
       const reply = this.#write({ ...context, bytesMax }, content);
@@ -161,9 +164,11 @@ export class Zone {
       if (content.rcode === RCODE.ok) replies.set(key, reply);
       return reply;
     };
-    const fullReply = write(MESSAGE_BYTES_MAX);
+    const fullReply = getOrEncodeReply(MESSAGE_BYTES_MAX);
     if (end + fullReply.records.length + OPT_BYTES <= context.bytesMax) return fullReply;
-    return write(TRUNCATION_SIZES.find((size) => size <= context.bytesMax) ?? context.bytesMax);
+    return getOrEncodeReply(
+      TRUNCATION_SIZES.find((size) => size <= context.bytesMax) ?? context.bytesMax,
+    );
   }
 
   #write({ question, bytesMax }: Omit<QueryContext, 'zone'>, content: ReplyContent): Reply {
@@ -184,13 +189,13 @@ export class Zone {
       const target = formatAddressName(address, zone);
       return { data: { type: 'service', weight, port, target } as const };
     });
-    const additional = addresses.map((address) => {
+    const additionalRecords = addresses.map((address) => {
       return {
         owner: formatAddressName(address, zone),
         data: { type: 'address', address } as const,
       };
     });
-    return { ...this.#successContent(answers, zone), additional };
+    return { ...this.#successContent(answers, zone), additional: additionalRecords };
   }
 
   #staticContent(
@@ -222,10 +227,10 @@ export class Zone {
     if (type !== TYPE.NS && type !== TYPE.ANY) return this.#successContent(answers, zone);
     const target = `ns.addr.${zone}`;
     answers.push({ data: { type: 'nameserver', target } });
-    const additional = this.#members().map((address) => {
+    const additionalRecords = this.#members().map((address) => {
       return { owner: target, data: { type: 'address', address } as const };
     });
-    return { ...this.#successContent(answers, zone), additional };
+    return { ...this.#successContent(answers, zone), additional: additionalRecords };
   }
 
   #members(): readonly IpAddress[] {

@@ -20,7 +20,7 @@ type Delimiters = readonly [string, string];
 
 interface FormatWriter {
   readonly itemSeparator: string;
-  readonly applicationsEnvelope: (changed: number, hash: string) => Delimiters;
+  readonly applicationsEnvelope: (lastChangeRevision: number, hash: string) => Delimiters;
   readonly applicationEnvelope: Delimiters;
   readonly application: (name: string) => Delimiters;
   /**
@@ -33,8 +33,8 @@ interface FormatWriter {
 const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
   json: {
     itemSeparator: ',',
-    applicationsEnvelope: (changed, hash) => {
-      const versionFields = `"versions__delta":"${changed}","apps__hashcode":"${hash}"`;
+    applicationsEnvelope: (lastChangeRevision, hash) => {
+      const versionFields = `"versions__delta":"${lastChangeRevision}","apps__hashcode":"${hash}"`;
       return [`{"applications":{${versionFields},"application":[`, ']}}'];
     },
     applicationEnvelope: ['{"application":', '}'],
@@ -43,8 +43,8 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
   },
   xml: {
     itemSeparator: '',
-    applicationsEnvelope: (changed, hash) => {
-      const versionFields = `${xmlElement('versions__delta', changed)}${xmlElement('apps__hashcode', hash)}`;
+    applicationsEnvelope: (lastChangeRevision, hash) => {
+      const versionFields = `${xmlElement('versions__delta', lastChangeRevision)}${xmlElement('apps__hashcode', hash)}`;
       return [`<applications>${versionFields}`, '</applications>'];
     },
     applicationEnvelope: ['', ''],
@@ -83,8 +83,8 @@ export function encodeApplications(
   time: Time,
 ): Promise<Buffer> {
   return bodies.get(services, format, () => {
-    const instances = [...services].flatMap(([name, registered]) =>
-      effectiveInstances(registered, splits.get(name), WEIGHTS),
+    const instances = [...services].flatMap(([name, registeredInstances]) =>
+      effectiveInstances(registeredInstances, splits.get(name), WEIGHTS),
     );
     const delimiters = FORMAT_WRITERS[format].applicationsEnvelope(
       lastChangeRevision,
@@ -101,9 +101,9 @@ export function encodeApplication(
   time: Time,
 ): Promise<Buffer> {
   return bodies.get(instances, format, () => {
-    const routed = effectiveInstances(instances, parseSplit(settings), WEIGHTS);
+    const routedInstances = effectiveInstances(instances, parseSplit(settings), WEIGHTS);
     return encodeInSlices(
-      serializeList(routed, FORMAT_WRITERS[format].applicationEnvelope, format),
+      serializeList(routedInstances, FORMAT_WRITERS[format].applicationEnvelope, format),
       time,
     );
   });
@@ -118,20 +118,24 @@ export function encodeInstance(
   id: string,
   format: Format,
 ): string | undefined {
-  const routed = effectiveInstances(instances, parseSplit(settings), {
+  const routedInstances = effectiveInstances(instances, parseSplit(settings), {
     ...WEIGHTS,
     includeIdle: true,
   });
-  const instance = routed.find((candidate) => candidate.id === id);
+  const instance = routedInstances.find((candidate) => candidate.id === id);
   if (instance === undefined) return undefined;
   const text = FORMAT_WRITERS[format].instance(instance);
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
-function* serializeList(instances: readonly Instance[], [head, end]: Delimiters, format: Format) {
+function* serializeList(
+  instances: readonly Instance[],
+  [openingText, closingText]: Delimiters,
+  format: Format,
+) {
   const { application, instance: serializeInstance, itemSeparator } = FORMAT_WRITERS[format];
   let separator = '';
-  yield head;
+  yield openingText;
   // Clients use upper-case names, so services that differ only in case are one application.
   for (const [name, appInstances] of groupBy(instances, ({ service }) => service.toUpperCase())) {
     const [prefix, suffix] = application(name);
@@ -140,7 +144,7 @@ function* serializeList(instances: readonly Instance[], [head, end]: Delimiters,
     yield suffix;
     separator = itemSeparator;
   }
-  yield end;
+  yield closingText;
 }
 
 /**

@@ -181,10 +181,10 @@ export function parseRegistration(app: string, body: EurekaBody) {
   const [hostName, ipAddr] = [readString(body, 'hostName'), readString(body, 'ipAddr')];
   const id = readString(body, 'instanceId') || hostName || ipAddr;
   if (id === '') throw invalidArgument('"instanceId" or "hostName" is required');
-  const secure = parsePort(body.securePort);
-  const plain = parsePort(body.port);
-  const isSecure = secure.isEnabled && !plain.isEnabled;
-  const { port } = isSecure ? secure : plain;
+  const securePort = parsePort(body.securePort);
+  const plainPort = parsePort(body.port);
+  const isSecure = securePort.isEnabled && !plainPort.isEnabled;
+  const { port } = isSecure ? securePort : plainPort;
   if (port === 0) throw invalidArgument('"port" is required and must be from 1 to 65535');
   const { zone = '', ...metadata } = parseMetadataTags(body.metadata);
   const { weight, tags } = extractWeight(metadata);
@@ -234,13 +234,13 @@ function extractEurekaMetadata(
   body: EurekaBody,
   addresses: Pick<EurekaMetadata, 'hostName' | 'ipAddr'>,
 ): EurekaMetadata {
-  const renewal = (body.leaseInfo ?? {}) as EurekaBody;
+  const leaseInfo = (body.leaseInfo ?? {}) as EurekaBody;
   const urlFields = ['homePageUrl', 'statusPageUrl', 'healthCheckUrl'] as const;
   const fields = {
     ...addresses,
     ...Object.fromEntries(urlFields.map((name) => [name, readString(body, name)])),
-    durationInSecs: readNumber(renewal, 'durationInSecs'),
-    renewalIntervalInSecs: readNumber(renewal, 'renewalIntervalInSecs'),
+    durationInSecs: readNumber(leaseInfo, 'durationInSecs'),
+    renewalIntervalInSecs: readNumber(leaseInfo, 'renewalIntervalInSecs'),
     dirtyAt: readNumber(body, 'lastDirtyTimestamp'),
   };
   return Object.fromEntries(

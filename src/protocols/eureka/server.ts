@@ -116,9 +116,9 @@ export const EUREKA_API: CompatApi = {
    * token.
    */
   getAuthorization: ({ headers }) => {
-    const [, encoded] = /^basic +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
-    if (encoded === undefined) return headers.authorization;
-    const [, ...password] = Buffer.from(encoded, 'base64').toString('utf8').split(':');
+    const [, base64Credentials] = /^basic +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
+    if (base64Credentials === undefined) return headers.authorization;
+    const [, ...password] = Buffer.from(base64Credentials, 'base64').toString('utf8').split(':');
     return `Bearer ${password.join(':')}`;
   },
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
@@ -197,10 +197,14 @@ export function setStatus(
 ): Promise<CompatResponse> {
   const state = parseEurekaStatus(request.query.get('value') ?? 'UP');
   return catchNotFound(async () => {
-    await ttlRegistrations.renew(toInstanceKey(request), toTtlCaller(request), (current) => ({
-      ...current,
-      state,
-    }));
+    await ttlRegistrations.renew(
+      toInstanceKey(request),
+      toTtlCaller(request),
+      (currentInstance) => ({
+        ...currentInstance,
+        state,
+      }),
+    );
     return { status: 200 };
   });
 }

@@ -70,8 +70,8 @@ export function withAuthentication(handler: AnyHandler, context: GrpcContext): A
     });
     if (!(authResult instanceof Promise)) return onAuthenticated(authResult, call, reply);
     call.pause();
-    return authResult.catch(onFault).then((bearer) => {
-      if (!call.isOver) onAuthenticated(bearer, call, reply);
+    return authResult.catch(onFault).then((resolvedIdentity) => {
+      if (!call.isOver) onAuthenticated(resolvedIdentity, call, reply);
       call.resume();
     });
   };

@@ -85,7 +85,7 @@ function createForwardHandler({ service, deps, onFault }: GrpcContext) {
     authorize('anyRole', getPrincipal(call), service, (denial) => {
       if (denial !== undefined) return reply(toCallStatus(denial));
       const { member } = call.request;
-      const forwarded = {
+      const forwardedRequest = {
         request: codec('ForwardToMemberRequest').encode(call.request),
         client: call.getPeer(),
         identities: call.authenticatedIdentities,
@@ -95,7 +95,7 @@ function createForwardHandler({ service, deps, onFault }: GrpcContext) {
         Math.ceil(getCallTimeoutMs(call, deps) * FORWARD_TIMEOUT_FRACTION) ||
         DEFAULT_FORWARD_TIMEOUT_MS;
       service.memberForwarder
-        .forward(member, forwarded, { identities: getIdentities(call), timeoutMs })
+        .forward(member, forwardedRequest, { identities: getIdentities(call), timeoutMs })
         .then(
           (response) => reply(null, Buffer.from(response)),
           (error) =>

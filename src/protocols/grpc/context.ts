@@ -57,27 +57,31 @@ export function createContext(
   options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls'> &
     Pick<ProtocolContext, 'logger' | 'ownerHash' | 'diagnostics'>,
 ): GrpcContext {
-  const { logger, ownerHash, ...shared } = options;
-  const { deps, service } = shared;
-  const base = { ...shared, onFault: createFaultHandler(logger), ticker: new SharedTicker(deps) };
+  const { logger, ownerHash, ...sharedOptions } = options;
+  const { deps, service } = sharedOptions;
+  const baseContext = {
+    ...sharedOptions,
+    onFault: createFaultHandler(logger),
+    ticker: new SharedTicker(deps),
+  };
   return {
-    ...base,
+    ...baseContext,
     epochInterceptor: new EpochInterceptor(service.status().clusterEpoch),
-    callers: new UnaryCallerPool(base),
+    callers: new UnaryCallerPool(baseContext),
     longCalls: new Set(),
-    streamRegistrations: new StreamRegistrations(base),
-    ttlRegistrations: new TtlRegistrations(base),
+    streamRegistrations: new StreamRegistrations(baseContext),
+    ttlRegistrations: new TtlRegistrations(baseContext),
     waiting: { total: 0 },
     backups: { inProgress: 0 },
     snapshots: new SnapshotQueue(deps),
     instances: new EncodedInstanceCache(),
-    catalogCache: new CatalogCache(base),
+    catalogCache: new CatalogCache(baseContext),
     tokenAuthenticator: new TokenAuthenticator({
       member: service.status().self.name,
       access: service.access,
       ownerHash,
       logger,
-      metrics: shared.metrics,
+      metrics: sharedOptions.metrics,
       deps,
     }),
   };

@@ -141,13 +141,13 @@ export class EffectiveFeed {
       });
       this.#isInSnapshot = false;
     } else {
-      const missed = serviceState.since(previousView.lastChangeRevision);
-      const coalesced =
+      const missedChanges = serviceState.since(previousView.lastChangeRevision);
+      const isCoalesced =
         !isRegistered &&
-        (missed?.some(({ revision }) => revision !== view.lastChangeRevision) ?? true);
+        (missedChanges?.some(({ revision }) => revision !== view.lastChangeRevision) ?? true);
       yield* encodeEffectiveChanges(
-        changesBetween(previousView, view, { service: serviceState, missed }),
-        coalesced,
+        changesBetween(previousView, view, { service: serviceState, missed: missedChanges }),
+        isCoalesced,
       );
     }
     const { settings } = serviceState;

@@ -56,11 +56,11 @@ interface PathAndStat {
 
 export function writeCreateResponse(
   writer: MessageWriter,
-  created: PathAndStat,
+  createdNode: PathAndStat,
   revision: number,
 ): void {
-  writer.text(tags.CREATE_RESPONSE_PATH, created.path);
-  writeStat(writer, tags.CREATE_RESPONSE_STAT, created.stat);
+  writer.text(tags.CREATE_RESPONSE_PATH, createdNode.path);
+  writeStat(writer, tags.CREATE_RESPONSE_STAT, createdNode.stat);
   writer.uint(tags.CREATE_RESPONSE_REVISION, revision);
 }
 
@@ -177,12 +177,12 @@ export class StreamFrames {
   /** Adds an already encoded WatchResponse for the watch with this ID. */
   addWatch(id: number, response: Buffer): void {
     const writer = this.#writer;
-    const item = writer.begin(tags.STREAM_RESPONSE_ITEMS);
-    const watch = writer.begin(tags.STREAM_ITEM_WATCH);
+    const itemOffset = writer.begin(tags.STREAM_RESPONSE_ITEMS);
+    const watchOffset = writer.begin(tags.STREAM_ITEM_WATCH);
     writer.uint(tags.STREAM_WATCH_RESPONSE_ID, id);
     writer.lengthDelimited(tags.STREAM_WATCH_RESPONSE_RESPONSE, response);
-    writer.end(watch);
-    writer.end(item);
+    writer.end(watchOffset);
+    writer.end(itemOffset);
     this.#flushIfFull();
   }
 
@@ -218,11 +218,11 @@ export class StreamFrames {
     return frames;
   }
 
-  #begin(id: number, result: number): void {
+  #begin(id: number, resultFieldTag: number): void {
     this.#itemOffset = this.#writer.begin(tags.STREAM_RESPONSE_ITEMS);
     this.#responseOffset = this.#writer.begin(tags.STREAM_ITEM_RESPONSE);
     this.#writer.uint(tags.OPERATION_RESPONSE_ID, id);
-    this.#resultOffset = this.#writer.begin(result);
+    this.#resultOffset = this.#writer.begin(resultFieldTag);
   }
 
   #end(): void {

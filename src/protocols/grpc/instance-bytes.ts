@@ -38,9 +38,9 @@ export class EncodedInstanceCache {
     this.#evict(path);
     this.#byPath.set(path, { node: { stat, ...(override && { override }) }, bytes });
     this.#bytes += entrySize(path, bytes);
-    for (const oldest of this.#byPath.keys()) {
+    for (const oldestPath of this.#byPath.keys()) {
       if (this.#bytes <= ENCODED_INSTANCE_CACHE_BYTES_MAX) return;
-      this.#evict(oldest);
+      this.#evict(oldestPath);
     }
   }
 

@@ -44,9 +44,9 @@ type Reflection = {
  */
 export function reflectionServices(): readonly Reflection[] {
   const name = 'grpc.reflection.v1.ServerReflection';
-  const current = withSafeDecoders(loadSchema([REFLECTION_FILE]).service<Reflection>(name));
+  const v1Service = withSafeDecoders(loadSchema([REFLECTION_FILE]).service<Reflection>(name));
   const path = '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo';
-  return [current, { ServerReflectionInfo: { ...current.ServerReflectionInfo, path } }];
+  return [v1Service, { ServerReflectionInfo: { ...v1Service.ServerReflectionInfo, path } }];
 }
 
 /**
@@ -117,14 +117,14 @@ function notFound({ messageRequest }: ReflectionRequest): Outgoing<ReflectionRes
 function withImports(file: DescribedFile | undefined): Outgoing<ReflectionResponse> | undefined {
   if (file === undefined) return undefined;
   const { byName } = getDescriptorIndex();
-  const needed = new Set([file]);
-  for (const neededFile of needed) {
+  const neededFiles = new Set([file]);
+  for (const neededFile of neededFiles) {
     for (const name of neededFile.imports) {
-      const imported = byName.get(name);
-      if (imported !== undefined) needed.add(imported);
+      const importedFile = byName.get(name);
+      if (importedFile !== undefined) neededFiles.add(importedFile);
     }
   }
-  const fileDescriptorProto = [...needed].map(({ bytes }) => bytes);
+  const fileDescriptorProto = [...neededFiles].map(({ bytes }) => bytes);
   return { fileDescriptorResponse: { fileDescriptorProto } };
 }
 
@@ -134,11 +134,11 @@ interface DescriptorIndex {
   readonly services: readonly string[];
 }
 
-let cached: DescriptorIndex | undefined;
+let cachedIndex: DescriptorIndex | undefined;
 
 function getDescriptorIndex(): DescriptorIndex {
-  cached ??= buildIndex(DESCRIPTORS.map(decodeFile));
-  return cached;
+  cachedIndex ??= buildIndex(DESCRIPTORS.map(decodeFile));
+  return cachedIndex;
 }
 
 function buildIndex(files: readonly DescribedFile[]): DescriptorIndex {

@@ -87,9 +87,9 @@ export class SessionStream extends AttachedCall {
 
   deliver(batch: readonly Delivery[]): void {
     const now = this.context.deps.nowMs();
-    const pendingBefore = this.#pending.size;
+    const previousPendingCount = this.#pending.size;
     for (const delivery of batch) this.#addDelivery(delivery, now);
-    this.context.metrics.inFlight(this.#pending.size - pendingBefore);
+    this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
     this.#send();
   }
 
@@ -106,14 +106,14 @@ export class SessionStream extends AttachedCall {
     if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
     const requests: Request[] = [];
-    const pendingBefore = this.#pending.size;
+    const previousPendingCount = this.#pending.size;
     const now = this.context.deps.nowMs();
     for (const operation of frame.operations) this.#accept(operation, requests, now);
     const error = this.#acknowledge(frame.ackedSeq);
     if (error !== undefined) return this.fail(error);
     if (frame.touch > 0) requests.push({ type: 'touch', number: frame.touch });
     if (frame.calls !== undefined) requests.push({ type: 'calls', services: frame.calls.services });
-    this.context.metrics.inFlight(this.#pending.size - pendingBefore);
+    this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
     this.attachment.submit(requests);
     this.#send();
   }
@@ -153,8 +153,8 @@ export class SessionStream extends AttachedCall {
     const error = this.#checkAdmission(id);
     if (error !== undefined) return this.#reject(id, error);
     const operation = getOperationSpec(name);
-    const frame = { id, seq, timeoutMs };
-    const request = operation.toRequest(message[name!] as never, frame, this.#caller, message);
+    const header = { id, seq, timeoutMs };
+    const request = operation.toRequest(message[name!] as never, header, this.#caller, message);
     if (!(request instanceof RollcallError)) {
       const { responseContext: responseState } = request;
       this.#pending.set(id, {
@@ -172,7 +172,7 @@ export class SessionStream extends AttachedCall {
         validationError: request,
       };
       this.#pending.set(id, { operation, startedMs, ...rejectedFields });
-      requests.push(toWriteRequest({ kind: 'skip' }, frame) as Request);
+      requests.push(toWriteRequest({ kind: 'skip' }, header) as Request);
     } else {
       this.context.metrics.request(operation.name, request.code, 0);
       this.#reject(id, request);
@@ -208,18 +208,24 @@ export class SessionStream extends AttachedCall {
   }
 
   #respond(delivery: SuccessDelivery | FailureDelivery, now: number): void {
-    const pending = this.#pending.get(delivery.id);
-    if (pending === undefined) return;
+    const pendingOperation = this.#pending.get(delivery.id);
+    if (pendingOperation === undefined) return;
     this.#pending.delete(delivery.id);
     this.#recordAttach(delivery);
-    this.#recordWatchFilter(delivery, pending);
-    const code = addResponse(this.#frames, delivery, pending, this.context.service);
+    this.#recordWatchFilter(delivery, pendingOperation);
+    const code = addResponse(this.#frames, delivery, pendingOperation, this.context.service);
     const { metrics } = this.context;
-    const ms = now - pending.startedMs;
-    const { name: method } = pending.operation;
+    const ms = now - pendingOperation.startedMs;
+    const { name: method } = pendingOperation.operation;
     metrics.request(method, code, ms / 1000);
     if (ms >= SLOW_REQUEST_MS)
-      metrics.slow({ method, code, ms, request: pending.request, from: this.#sourceAddress });
+      metrics.slow({
+        method,
+        code,
+        ms,
+        request: pendingOperation.request,
+        from: this.#sourceAddress,
+      });
   }
 
   #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
@@ -329,8 +335,8 @@ const OPERATIONS: {
 } = {
   open: { ...SESSION_STREAM_OPERATIONS.open, field: 'open' },
   attach: { ...SESSION_STREAM_OPERATIONS.attach, field: 'open' },
-  close: { toRequest: (_, frame) => toWriteRequest({ kind: 'closeSession' }, frame) },
-  skip: { toRequest: (_, frame) => toWriteRequest({ kind: 'skip' }, frame) },
+  close: { toRequest: (_, header) => toWriteRequest({ kind: 'closeSession' }, header) },
+  skip: { toRequest: (_, header) => toWriteRequest({ kind: 'skip' }, header) },
   create: { ...TREE_OPERATIONS.Create, field: 'create' },
   set: { ...TREE_OPERATIONS.Set, field: 'set' },
   delete: { ...TREE_OPERATIONS.Delete, field: 'delete' },
@@ -351,18 +357,18 @@ const OPERATIONS: {
 /** Builds a watch request, and attaches the filter that its events must pass. */
 function watch(
   message: wire.WatchRequest,
-  frame: RequestHeader,
+  header: RequestHeader,
   _: CallerInfo,
   { watchFilter }: wire.StreamOperation,
 ): OperationRequest | RollcallError {
   const filter = parseInstanceFilter(watchFilter);
   if (filter instanceof RollcallError) return filter;
-  const request = toWatchRequest(message, frame);
+  const request = toWatchRequest(message, header);
   if (request instanceof RollcallError || filter === undefined) return request;
   return { ...request, responseContext: new SharedFilter(filter) };
 }
 
-const byName = new Map<string | undefined, StreamOperationSpec>(
+const operationsByName = new Map<string | undefined, StreamOperationSpec>(
   Object.entries(OPERATIONS).map(([name, spec]) => {
     return [name, { ...spec, name: `Stream/${name}` } as StreamOperationSpec];
   }),
@@ -375,7 +381,7 @@ const UNKNOWN_OPERATION: StreamOperationSpec = {
 };
 
 export function getOperationSpec(name: wire.StreamOperation['operation']): StreamOperationSpec {
-  return byName.get(name) ?? UNKNOWN_OPERATION;
+  return operationsByName.get(name) ?? UNKNOWN_OPERATION;
 }
 
 const WATCH = getOperationSpec('watch');

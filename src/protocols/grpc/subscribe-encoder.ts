@@ -60,8 +60,8 @@ export class SubscribeEncoder implements SubscriptionEncoder<Buffer> {
     const parts = chunkByBytes(instances, SNAPSHOT_CHUNK_BYTES_MAX);
     for (const [i, nodes] of parts.entries()) {
       const visibleNodes = this.#reader.filterSnapshot(nodes);
-      const encoded = visibleNodes.flatMap((node) => this.#instances.get(node) ?? []);
-      yield encodeSnapshot(encoded, { ...flags, more: i < parts.length - 1 });
+      const encodedInstances = visibleNodes.flatMap((node) => this.#instances.get(node) ?? []);
+      yield encodeSnapshot(encodedInstances, { ...flags, more: i < parts.length - 1 });
     }
     this.#settingsRevision = undefined;
     yield* this.settings(service);
@@ -99,9 +99,9 @@ export class SubscribeEncoder implements SubscriptionEncoder<Buffer> {
     return [encodeSubscribeResponse({ settings })];
   }
 
-  bookmark(bookmark: Revision): Buffer {
-    if (lastBookmark?.revision !== bookmark)
-      lastBookmark = { revision: bookmark, bytes: encodeSubscribeResponse({ bookmark }) };
+  bookmark(revision: Revision): Buffer {
+    if (lastBookmark?.revision !== revision)
+      lastBookmark = { revision, bytes: encodeSubscribeResponse({ bookmark: revision }) };
     return lastBookmark.bytes;
   }
 
@@ -109,8 +109,8 @@ export class SubscribeEncoder implements SubscriptionEncoder<Buffer> {
     return encodeSubscribeResponse({ stale: { ageMs: toWireMs(ageMs) } });
   }
 
-  live(live: Revision): Buffer {
-    return encodeSubscribeResponse({ live });
+  live(revision: Revision): Buffer {
+    return encodeSubscribeResponse({ live: revision });
   }
 }
 
@@ -123,11 +123,11 @@ function encodeChanges(
   const events = batch.events.filter((event) => parentPath(event.path) === path);
   const parts = chunkByBytes(events)
     .map((part) =>
-      part.map((event) => reader.translate(event)).filter((visible) => visible !== undefined),
+      part.map((event) => reader.translate(event)).filter((change) => change !== undefined),
     )
     .filter((changes) => changes.length > 0);
-  return parts.map((visible, i) => {
-    const changes = visible.map(toChangeMessage);
+  return parts.map((visibleChanges, i) => {
+    const changes = visibleChanges.map(toChangeMessage);
     return encodeSubscribeResponse({ changes: { revision, changes, more: i < parts.length - 1 } });
   });
 }
@@ -153,13 +153,13 @@ const encodeInstance = memoizeWeak((instance: Instance) =>
  */
 function findChunkEnd<T>(
   items: readonly T[],
-  from: number,
+  startIndex: number,
   getInstance: (item: T) => Instance,
 ): number {
-  let end = from;
-  for (let bytes = 0; end < items.length && bytes < SNAPSHOT_CHUNK_BYTES_MAX; end++)
-    bytes += encodeInstance(getInstance(items[end]!)).length;
-  return end;
+  let endIndex = startIndex;
+  for (let bytes = 0; endIndex < items.length && bytes < SNAPSHOT_CHUNK_BYTES_MAX; endIndex++)
+    bytes += encodeInstance(getInstance(items[endIndex]!)).length;
+  return endIndex;
 }
 
 /**
@@ -170,13 +170,13 @@ export function* encodeEffectiveSnapshot(
   instances: readonly Instance[],
   flags: SnapshotFlags,
 ): Generator<Buffer> {
-  let from = 0;
+  let chunkStart = 0;
   do {
-    const end = findChunkEnd(instances, from, (instance) => instance);
-    const encoded = instances.slice(from, end).map(encodeInstance);
-    yield encodeSnapshot(encoded, { ...flags, more: end < instances.length });
-    from = end;
-  } while (from < instances.length);
+    const chunkEnd = findChunkEnd(instances, chunkStart, (instance) => instance);
+    const encodedInstances = instances.slice(chunkStart, chunkEnd).map(encodeInstance);
+    yield encodeSnapshot(encodedInstances, { ...flags, more: chunkEnd < instances.length });
+    chunkStart = chunkEnd;
+  } while (chunkStart < instances.length);
 }
 
 /**
@@ -197,14 +197,18 @@ export function* encodeEffectiveChanges(
   coalesced: boolean,
 ): Generator<Buffer> {
   const parts = getEncodedChunks(changes);
-  for (let from = 0; from < changes.length; from = parts.get(from)!.end) {
-    if (!parts.has(from)) {
-      const end = findChunkEnd(changes, from, ({ instance }) => instance);
-      const flags = { revision: changes[from]!.revision, more: end < changes.length, coalesced };
-      const part = { ...flags, changes: changes.slice(from, end).map(toChangeMessage) };
-      parts.set(from, { end, bytes: encodeSubscribeResponse({ changes: part }) });
+  for (let chunkStart = 0; chunkStart < changes.length; chunkStart = parts.get(chunkStart)!.end) {
+    if (!parts.has(chunkStart)) {
+      const chunkEnd = findChunkEnd(changes, chunkStart, ({ instance }) => instance);
+      const flags = {
+        revision: changes[chunkStart]!.revision,
+        more: chunkEnd < changes.length,
+        coalesced,
+      };
+      const part = { ...flags, changes: changes.slice(chunkStart, chunkEnd).map(toChangeMessage) };
+      parts.set(chunkStart, { end: chunkEnd, bytes: encodeSubscribeResponse({ changes: part }) });
     }
-    yield parts.get(from)!.bytes;
+    yield parts.get(chunkStart)!.bytes;
   }
 }
 
@@ -213,14 +217,14 @@ function encodeSnapshot(
   instances: readonly Buffer[],
   flags: SnapshotFlags & { readonly more: boolean },
 ): Buffer {
-  const snapshot = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
+  const snapshotOffset = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
   for (const instance of instances)
     writer.lengthDelimited(tags.INSTANCE_SNAPSHOT_INSTANCES, instance);
   writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, flags.revision);
   writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(flags.resync));
   writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(flags.more));
   writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(flags.isEpochChanged));
-  writer.end(snapshot);
+  writer.end(snapshotOffset);
   return writer.take();
 }
 

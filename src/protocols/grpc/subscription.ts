@@ -86,9 +86,9 @@ const viewRefCounts = new WeakMap<EffectiveView, number>();
  */
 function adjustViewRefCount(view: EffectiveView | undefined, step: 1 | -1): number {
   if (view === undefined) return 0;
-  const before = viewRefCounts.get(view) ?? 0;
-  viewRefCounts.set(view, before + step);
-  return before === 0 || before + step === 0 ? view.instances.length : 0;
+  const previousCount = viewRefCounts.get(view) ?? 0;
+  viewRefCounts.set(view, previousCount + step);
+  return previousCount === 0 || previousCount + step === 0 ? view.instances.length : 0;
 }
 
 class Subscription extends AttachedCall {
@@ -166,23 +166,28 @@ class Subscription extends AttachedCall {
       this.#hasRegistered ||= isSnapshot ? delivery.complete : !this.#isSnapshotPending;
       return;
     }
-    const effective = new EffectiveFeed(filter, this.#getFeedStart(delivery));
-    this.#effective = effective;
-    const live = this.#feed.stop();
-    if (live !== undefined) effective.handleDelivery({ type: 'live', revision: live });
+    const effectiveFeed = new EffectiveFeed(filter, this.#getFeedStart(delivery));
+    this.#effective = effectiveFeed;
+    const liveRevision = this.#feed.stop();
+    if (liveRevision !== undefined)
+      effectiveFeed.handleDelivery({ type: 'live', revision: liveRevision });
     // Open the feed in a later event-loop iteration, because the member's API must not be called
     // from inside one of its own callbacks.
     this.context.deps.defer(() => {
-      this.#openEffectiveFeed(effective, target).catch((error: unknown) => this.#failWith(error));
+      this.#openEffectiveFeed(effectiveFeed, target).catch((error: unknown) =>
+        this.#failWith(error),
+      );
     });
   }
 
   async #openEffectiveFeed(
-    effective: EffectiveFeed,
+    effectiveFeed: EffectiveFeed,
     { service, principal }: SubscriptionTarget,
   ): Promise<void> {
     if (!this.context.longCalls.has(this)) return;
-    await effective.open(this.context.catalogCache.watch(service, principal, () => this.#flush()));
+    await effectiveFeed.open(
+      this.context.catalogCache.watch(service, principal, () => this.#flush()),
+    );
     this.#flush();
   }
 
@@ -190,9 +195,9 @@ class Subscription extends AttachedCall {
     const { needsSnapshot } = this.#feed;
     if (delivery.type === 'snapshot')
       return { resync: delivery.resync || needsSnapshot, isEpochChanged: delivery.isEpochChanged };
-    const isFirst = this.#watch.start === 'snapshot' && !this.#hasSnapshot;
+    const isInitialSnapshot = this.#watch.start === 'snapshot' && !this.#hasSnapshot;
     const start = {
-      resync: !isFirst,
+      resync: !isInitialSnapshot,
       isEpochChanged: this.#watch.start === 'epochChanged' && !this.#hasSnapshot,
     };
     if (delivery.type !== 'events' || !this.#hasRegistered || needsSnapshot) return start;

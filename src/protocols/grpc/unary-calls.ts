@@ -48,8 +48,8 @@ export class UnaryCallerPool {
     const key = [principal.namespace, ...principal.identities].join('\n');
     const sendBudget = getSendBudget(call.connection);
     const connectionCallers = this.#byConnection.get(sendBudget) ?? this.#addConnection(sendBudget);
-    const existing = connectionCallers.get(key);
-    if (existing !== undefined) return existing;
+    const existingCaller = connectionCallers.get(key);
+    if (existingCaller !== undefined) return existingCaller;
     if (connectionCallers.size >= CALLERS_PER_CONNECTION_MAX) evictOldestIfIdle(connectionCallers);
     const caller = new UnaryCaller(this.#deps, {
       address: getPeerAddress(call),
@@ -82,8 +82,8 @@ export class UnaryCallerPool {
  * the eviction order. The per-connection limit is therefore exceeded only while calls are open.
  */
 function evictOldestIfIdle(connectionCallers: Map<string, UnaryCaller>): void {
-  const [first] = connectionCallers;
-  const [key, caller] = first!;
+  const [oldestEntry] = connectionCallers;
+  const [key, caller] = oldestEntry!;
   connectionCallers.delete(key);
   if (caller.isIdle) caller.close();
   else connectionCallers.set(key, caller);
@@ -146,9 +146,9 @@ class UnaryCaller implements CallSink, CallerInfo {
     return this.#pending.size >= ATTACHMENT_REQUESTS_MAX ? undefined : ++this.#lastId;
   }
 
-  submit(pending: PendingCall): void {
-    const { request } = pending;
-    this.#pending.set(request.id, pending);
+  submit(pendingCall: PendingCall): void {
+    const { request } = pendingCall;
+    this.#pending.set(request.id, pendingCall);
     if (this.#queue.push(request) === 1) this.#deps.deps.defer(this.#flush);
   }
 
@@ -170,7 +170,7 @@ class UnaryCaller implements CallSink, CallerInfo {
 
   /** Fails all pending calls with the error. */
   fail(error: RollcallError): void {
-    for (const pending of this.#pending.values()) fail(pending.reply, error);
+    for (const pendingCall of this.#pending.values()) fail(pendingCall.reply, error);
     this.#deps.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
   }
@@ -199,20 +199,20 @@ class UnaryCaller implements CallSink, CallerInfo {
     const now = this.#deps.deps.nowMs();
     let respondedCount = 0;
     for (const delivery of batch) {
-      const pending = 'id' in delivery ? this.#pending.get(delivery.id) : undefined;
-      if (pending === undefined || !isResponse(delivery)) continue;
+      const pendingCall = 'id' in delivery ? this.#pending.get(delivery.id) : undefined;
+      if (pendingCall === undefined || !isResponse(delivery)) continue;
       this.#pending.delete(delivery.id);
       respondedCount++;
-      const code = this.#respond(pending, delivery);
-      const ms = now - pending.startedMs;
-      const { name } = pending.operation;
+      const code = this.#respond(pendingCall, delivery);
+      const ms = now - pendingCall.startedMs;
+      const { name } = pendingCall.operation;
       this.#deps.metrics.request(name, code, ms / 1000);
       if (ms >= SLOW_REQUEST_MS)
         this.#deps.metrics.slow({
           method: name,
           code,
           ms,
-          request: pending.request,
+          request: pendingCall.request,
           from: this.#peer,
         });
     }
@@ -223,11 +223,11 @@ class UnaryCaller implements CallSink, CallerInfo {
   }
 
   /** Sends one response. A failure does not affect the other responses in the batch. */
-  #respond(pending: PendingCall, delivery: SuccessDelivery | FailureDelivery): string {
+  #respond(pendingCall: PendingCall, delivery: SuccessDelivery | FailureDelivery): string {
     try {
-      return sendResponse(pending, delivery, this.#deps.service);
+      return sendResponse(pendingCall, delivery, this.#deps.service);
     } catch (error) {
-      return fail(pending.reply, this.#deps.onFault(error));
+      return fail(pendingCall.reply, this.#deps.onFault(error));
     }
   }
 }
@@ -342,7 +342,7 @@ export function createCallFinisher(
 export function getCallTimeoutMs(call: { getDeadline(): Date | number }, clock: Clock): number {
   const deadline = Number(call.getDeadline());
   if (deadline === Number.POSITIVE_INFINITY) return 0;
-  const remaining = deadline - clock.wallMs();
-  const margin = Math.min(50, remaining / 10);
-  return Math.min(REQUEST_TIMEOUT_MS_MAX, Math.max(1, Math.floor(remaining - margin)));
+  const remainingMs = deadline - clock.wallMs();
+  const marginMs = Math.min(50, remainingMs / 10);
+  return Math.min(REQUEST_TIMEOUT_MS_MAX, Math.max(1, Math.floor(remainingMs - marginMs)));
 }

@@ -25,8 +25,8 @@ import type { ServerCall } from './wire/call.js';
  * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.
  */
 export const encodeEventBatch = memoizeWeak(({ revision, events }: EventBatch): readonly Buffer[] =>
-  chunkByBytes(events).map((part, i, all) =>
-    encodeMessage(writeWatchEvents, { revision, events: part }, i < all.length - 1),
+  chunkByBytes(events).map((part, i, chunks) =>
+    encodeMessage(writeWatchEvents, { revision, events: part }, i < chunks.length - 1),
   ),
 );
 
@@ -111,16 +111,16 @@ type Call = ServerCall<wire.WatchRequest, unknown>;
 
 export function watch(context: GrpcContext, call: Call): RollcallError | undefined {
   const message = call.request;
-  const start = toWatchRequest(message, { id: 1, seq: 0, timeoutMs: 0 });
-  if (start instanceof RollcallError) return start;
-  new WatchCall(context, call, context.epochInterceptor.resolveWatchStart(call, start));
+  const watchRequest = toWatchRequest(message, { id: 1, seq: 0, timeoutMs: 0 });
+  if (watchRequest instanceof RollcallError) return watchRequest;
+  new WatchCall(context, call, context.epochInterceptor.resolveWatchStart(call, watchRequest));
   return undefined;
 }
 
 class WatchCall extends AttachedCall {
-  constructor(context: GrpcContext, call: Call, start: WatchStart) {
+  constructor(context: GrpcContext, call: Call, watchRequest: WatchStart) {
     super(context, call);
-    this.attachment.submit([start]);
+    this.attachment.submit([watchRequest]);
   }
 
   deliver(batch: readonly Delivery[]): void {

@@ -64,12 +64,12 @@ export class BodyCache {
    */
   get(list: object, key: string, encode: () => Promise<Buffer>): Promise<Buffer> {
     const entries = this.#getEntries(list);
-    const cached = entries.get(key);
-    if (cached !== undefined) return cached.body;
-    const body = encode().then((encoded) => {
-      entry.bytes = encoded.length;
+    const cachedEntry = entries.get(key);
+    if (cachedEntry !== undefined) return cachedEntry.body;
+    const body = encode().then((encodedBody) => {
+      entry.bytes = encodedBody.length;
       evict(entries);
-      return encoded;
+      return encodedBody;
     });
     const entry: Entry = { body, bytes: 0 };
     entries.set(key, entry);
@@ -80,11 +80,12 @@ export class BodyCache {
 
 function evict(entries: Map<string, Entry>): void {
   const sizes = [...entries.values()].map(({ bytes }) => bytes);
-  let excess = sizes.reduce((sum, size) => sum + size, 0);
-  excess -= HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, ...sizes);
+  let excessBytes = sizes.reduce((sum, size) => sum + size, 0);
+  excessBytes -=
+    HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, ...sizes);
   for (const [key, { bytes }] of entries) {
-    if (excess <= 0 && entries.size <= HTTP_CACHED_BODIES_MAX) return;
+    if (excessBytes <= 0 && entries.size <= HTTP_CACHED_BODIES_MAX) return;
     entries.delete(key);
-    excess -= bytes;
+    excessBytes -= bytes;
   }
 }

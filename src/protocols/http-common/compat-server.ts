@@ -300,11 +300,12 @@ class CompatDispatcher {
     hasWaited = false,
   ): Promise<Response> {
     const { incoming, outgoing } = c.env;
-    const isLong = Buffer.byteLength(body) >= HTTP_COMPRESSION_BYTES_MIN;
-    const shouldCompress = isLong && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
-    const compressed =
+    const isLargeBody = Buffer.byteLength(body) >= HTTP_COMPRESSION_BYTES_MIN;
+    const shouldCompress =
+      isLargeBody && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
+    const compressedBody =
       shouldCompress && (typeof body === 'string' ? compress(body) : compressCached(body));
-    const bytes = compressed ? await compressed : body;
+    const bytes = compressedBody ? await compressedBody : body;
     const length = Buffer.byteLength(bytes);
     if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
       await this.#responseScheduler.waitOrReject(length);

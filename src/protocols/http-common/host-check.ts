@@ -51,11 +51,11 @@ export class HostCheck {
   #isAllowed(name: string): boolean {
     if (isLoopback(name) || isIP(name) !== 0) return true;
     const { service, allowedHosts = [] } = this.#deps;
-    const isSame = (host: string) => parseHostName(host) === name;
-    if (allowedHosts.some(isSame)) return true;
+    const matchesRequestHost = (host: string) => parseHostName(host) === name;
+    if (allowedHosts.some(matchesRequestHost)) return true;
     return service.members().some(({ status, configuredAddress }) => {
       const { clientAddress, httpAddress, peerAddress } = status;
-      return [clientAddress, httpAddress, peerAddress, configuredAddress].some(isSame);
+      return [clientAddress, httpAddress, peerAddress, configuredAddress].some(matchesRequestHost);
     });
   }
 }

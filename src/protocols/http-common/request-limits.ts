@@ -146,12 +146,12 @@ export function serializePipelined(
   };
   return (request, response) => {
     const { socket } = request;
-    const queued = queuedBySocket.get(socket);
-    if (queued === undefined) {
+    const queuedRequests = queuedBySocket.get(socket);
+    if (queuedRequests === undefined) {
       queuedBySocket.set(socket, []);
       startRequest(request, response);
-    } else if (queued.length < HTTP_PIPELINED_REQUESTS_MAX)
-      queued.push(() => startRequest(request, response));
+    } else if (queuedRequests.length < HTTP_PIPELINED_REQUESTS_MAX)
+      queuedRequests.push(() => startRequest(request, response));
     else socket.destroy();
   };
 }

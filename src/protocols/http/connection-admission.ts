@@ -30,10 +30,10 @@ export class HttpConnectionAdmission {
     this.#probeSlots.add(host, origin);
     this.#sockets.set(origin, socket);
     if (this.#sockets.size > HTTP_CONNECTIONS_MAX) {
-      const oldest = this.#probeSlots.takeOldest()!;
-      const oldestSocket = this.#sockets.get(oldest)!;
-      if (!this.#admit(oldest, oldestSocket)) {
-        this.#sockets.delete(oldest);
+      const oldestOrigin = this.#probeSlots.takeOldest()!;
+      const oldestSocket = this.#sockets.get(oldestOrigin)!;
+      if (!this.#admit(oldestOrigin, oldestSocket)) {
+        this.#sockets.delete(oldestOrigin);
         oldestSocket.destroy();
       }
     }

@@ -43,10 +43,10 @@ export interface EncodedText {
  * chunk ends the response.
  */
 export function encodeText(text: string): EncodedText {
-  const framed = frameChunk(text);
+  const framedText = frameChunk(text);
   // Allocate outside Node's shared buffer pool, because a cached event would otherwise keep a whole
   // pool slab in memory.
-  const chunk = Buffer.alloc(Buffer.byteLength(framed), framed);
+  const chunk = Buffer.alloc(Buffer.byteLength(framedText), framedText);
   return { plain: chunk.subarray(chunk.indexOf('\n') + 1, -2), chunk };
 }
 

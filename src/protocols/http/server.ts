@@ -292,13 +292,13 @@ async function listen(server: Server, listenAddress: string): Promise<string> {
  * `withinMs`.
  */
 async function close({ server, http2 }: HttpServers, withinMs: number, time: Time): Promise<void> {
-  const closed = new Promise<void>((resolve) => server.close(() => resolve()));
+  const serverClosed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   http2.close();
   const cancel = startTimer(time, withinMs, () => {
     server.closeAllConnections();
     http2.destroyAll();
   });
-  await closed;
+  await serverClosed;
   cancel();
 }

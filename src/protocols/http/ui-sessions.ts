@@ -95,11 +95,14 @@ export class UiSessions {
       else counts.add(entry.quotaKey, 1);
     }
     if (this.#entries.size < UI_SESSIONS_MAX) return;
-    const evicted = [...this.#entries.values()].reduce((worst, entry) => {
-      const excess = counts.get(entry.quotaKey) - counts.get(worst.quotaKey);
-      return excess > 0 || (excess === 0 && entry.usedMs < worst.usedMs) ? entry : worst;
+    const entryToEvict = [...this.#entries.values()].reduce((candidate, entry) => {
+      const sessionCountDifference = counts.get(entry.quotaKey) - counts.get(candidate.quotaKey);
+      return sessionCountDifference > 0 ||
+        (sessionCountDifference === 0 && entry.usedMs < candidate.usedMs)
+        ? entry
+        : candidate;
     });
-    evicted.session.close();
+    entryToEvict.session.close();
   }
 }
 

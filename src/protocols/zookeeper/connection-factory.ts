@@ -112,11 +112,13 @@ function ensureReservedNodes(context: ZooKeeperContext): Cancel {
   let isCancelled = false;
   let cancel: Cancel = () => {};
   const attempt = async (): Promise<void> => {
-    const missing = findMissingPaths((await submitAsMember(context, [STAT_RESERVED_NODES]))[0]);
-    if (missing !== undefined && missing.length > 0)
-      await submitAsMember(context, missing.map(toCreateRequest));
-    if (isCancelled || missing?.length === 0) return;
-    cancel = context.deps.after(missing === undefined ? RETRY_MS : 0, startAttempt);
+    const missingPaths = findMissingPaths(
+      (await submitAsMember(context, [STAT_RESERVED_NODES]))[0],
+    );
+    if (missingPaths !== undefined && missingPaths.length > 0)
+      await submitAsMember(context, missingPaths.map(toCreateRequest));
+    if (isCancelled || missingPaths?.length === 0) return;
+    cancel = context.deps.after(missingPaths === undefined ? RETRY_MS : 0, startAttempt);
   };
   const startAttempt = () => void attempt().catch(context.onFault);
   startAttempt();

@@ -200,11 +200,11 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
    * list takes several iterations to encode, and everything after it must wait to preserve the
    * order.
    */
-  #deferDeliveries(rest: Delivery[]): void {
-    this.#deferredDeliveries = rest;
+  #deferDeliveries(remainingDeliveries: Delivery[]): void {
+    this.#deferredDeliveries = remainingDeliveries;
     this.#context.deps.defer(() => {
       this.#deferredDeliveries = [];
-      this.#handleDeliveries(rest);
+      this.#handleDeliveries(remainingDeliveries);
       if (this.#deferredDeliveries.length === 0) this.#attachment?.drained();
     });
   }
@@ -285,9 +285,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
       return this.#handleFourLetterWord(parseFourLetterWord(rejectedLength));
     if (frame === undefined) return;
     this.#countReceived();
-    const connect = decodeConnect(frame);
-    this.#isClosing = connect === undefined;
-    if (connect === undefined) return;
+    const connectRequest = decodeConnect(frame);
+    this.#isClosing = connectRequest === undefined;
+    if (connectRequest === undefined) return;
     this.#isInputBlocked = true;
     const identity = new Identity(this.#transport);
     // ZooKeeper clients authenticate only after they have a session, so the member opens it under
@@ -295,7 +295,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     const identities = [LOCAL_MEMBER_IDENTITY, ...identity.names];
     const attachOptions = { identities, ordered: true, hidesSuspects: true };
     this.#attachment = this.#context.service.attach(attachOptions, this);
-    this.#handshake = new Handshake(this.#context, connect, identity);
+    this.#handshake = new Handshake(this.#context, connectRequest, identity);
     const readOnlyClient = this.#handshake.begin(this.#attachment);
     if (readOnlyClient !== undefined) this.#acceptClient(readOnlyClient);
   }
@@ -436,9 +436,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     const client = this.#client;
     if (client?.isNew !== true || this.#isAuthorized || !this.#isUnauthorized(client)) return;
     const closeCommand = { kind: 'closeSession' } as const;
-    const frame = { id: UNUSED_ID, seq: this.#processor!.lastSeq + 1, timeoutMs: 0 };
+    const header = { id: UNUSED_ID, seq: this.#processor!.lastSeq + 1, timeoutMs: 0 };
     this.#attachment!.submit([
-      { type: 'write', ...frame, ...closeCommand, body: encodeBody(closeCommand) },
+      { type: 'write', ...header, ...closeCommand, body: encodeBody(closeCommand) },
     ]);
   }
 }

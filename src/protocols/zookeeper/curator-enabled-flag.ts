@@ -99,15 +99,15 @@ export class CuratorEnabledFlag implements CallSink {
   /** Returns the result of reading the node at `path`, adjusted for the client of this session. */
   adjustResult(path: string, result: QueryResult, session: SessionId): QueryResult {
     const service = this.#byPath.size === 0 ? undefined : this.#byPath.get(parentPath(path) ?? '');
-    const changed = service?.changed ?? 0;
+    const minModifyRevision = service?.changed ?? 0;
     if (service !== undefined && service.watch !== 0 && !service.isLoaded)
       service.wasReadEarly = true;
     if (result.type === 'stat' && result.stat !== undefined && service !== undefined)
-      return { ...result, stat: withMinRevision(result.stat, changed) };
+      return { ...result, stat: withMinRevision(result.stat, minModifyRevision) };
     if (result.type !== 'node' || result.node === undefined) return result;
     const { node } = result;
     if (service === undefined && node.override === undefined) return result;
-    const adjustedNode = { ...node, stat: withMinRevision(node.stat, changed) };
+    const adjustedNode = { ...node, stat: withMinRevision(node.stat, minModifyRevision) };
     if (node.stat.owner === session) return { ...result, node: adjustedNode };
     if (node.override !== undefined)
       return { ...result, node: markDrained(adjustedNode, node.override) };
@@ -155,17 +155,17 @@ export class CuratorEnabledFlag implements CallSink {
   }
 
   #onService(path: string, node: TreeNode | undefined, revision: Revision): void {
-    const existing = this.#byPath.get(path);
+    const trackedService = this.#byPath.get(path);
     if (node === undefined) {
-      if (existing !== undefined) this.#unwatch(existing);
+      if (trackedService !== undefined) this.#unwatch(trackedService);
       this.#byPath.delete(path);
       return;
     }
     const settings = readSettingsView(node);
     const split = parseSplit(settings);
-    if (split === undefined && existing === undefined) return;
+    if (split === undefined && trackedService === undefined) return;
     const service = this.#track(path);
-    if (existing === undefined) service.changed = settings.revision;
+    if (trackedService === undefined) service.changed = settings.revision;
     service.routing.setSplit(split);
     this.#apply(service, revision);
   }
@@ -186,11 +186,11 @@ export class CuratorEnabledFlag implements CallSink {
     // If a client read an instance while the service was loading, report a higher revision. The
     // client may have cached the unadjusted data under the current one, and would ignore the
     // update.
-    const changed = service.wasReadEarly ? revision + 1 : revision;
+    const reportedRevision = service.wasReadEarly ? revision + 1 : revision;
     service.wasReadEarly = false;
     this.#scheduleRelease(service);
     if (paths.length === 0) return;
-    service.changed = Math.max(service.changed, changed);
+    service.changed = Math.max(service.changed, reportedRevision);
     this.#notify(paths, revision);
   }
 

@@ -52,12 +52,12 @@ export class Handshake {
   #attachment: Attachment | undefined;
   #password: Uint8Array;
 
-  constructor(context: ZooKeeperContext, connect: ConnectRequest, identity: Identity) {
+  constructor(context: ZooKeeperContext, connectRequest: ConnectRequest, identity: Identity) {
     this.#context = context;
-    this.#connect = connect;
+    this.#connect = connectRequest;
     this.#identity = identity;
-    const isNew = connect.session === 0;
-    this.#password = isNew ? context.deps.entropy(PASSWORD_BYTES) : connect.password;
+    const isNew = connectRequest.session === 0;
+    this.#password = isNew ? context.deps.entropy(PASSWORD_BYTES) : connectRequest.password;
   }
 
   /**
@@ -74,14 +74,19 @@ export class Handshake {
     );
     if (isReadOnly && !this.#context.service.status().hasQuorum)
       return this.#accept({ session: NO_SESSION, timeoutMs, lastSeq: 0 }, true);
-    const base = { id: 1, secretHash: createHash('sha256').update(this.#password).digest() };
+    const commonFields = {
+      id: 1,
+      secretHash: createHash('sha256').update(this.#password).digest(),
+    };
     if (session === 0) {
       const label = `zookeeper ${this.#identity.address}`;
       const sessionOptions = { requestedTimeoutMs: timeoutMs, graceMs: 0, label };
-      attachment.submit([{ ...base, ...sessionOptions, type: 'openSession', timeoutMs: 0 }]);
+      attachment.submit([
+        { ...commonFields, ...sessionOptions, type: 'openSession', timeoutMs: 0 },
+      ]);
     } else {
-      const resumed = { session: asSessionId(session), timeoutMs: RESUME_TIMEOUT_MS };
-      attachment.submit([{ ...base, ...resumed, type: 'attachSession' }]);
+      const resumeFields = { session: asSessionId(session), timeoutMs: RESUME_TIMEOUT_MS };
+      attachment.submit([{ ...commonFields, ...resumeFields, type: 'attachSession' }]);
     }
     return undefined;
   }
@@ -104,13 +109,13 @@ export class Handshake {
     }
     if (session === 0 || lastZxidSeen <= revision) return this.#accept(outcome, false);
     const closeCommand = { kind: 'closeSession' } as const;
-    const frame = {
+    const requestFields = {
       id: 2,
       seq: outcome.lastSeq + 1,
       timeoutMs: RESUME_TIMEOUT_MS,
       ...closeCommand,
     };
-    const request = { type: 'write', ...frame, body: encodeBody(closeCommand) } as const;
+    const request = { type: 'write', ...requestFields, body: encodeBody(closeCommand) } as const;
     this.#context.deps.defer(() => this.#attachment!.submit([request]));
     return 'ending';
   }

@@ -86,9 +86,9 @@ export class PasswordThrottle {
   recordAttempt(identity: string, address: string, nowMs: number): number {
     const user = identity.slice(0, identity.lastIndexOf(':'));
     const sourceKey = `${address} ${user}`;
-    const latest = this.#latest.get(sourceKey);
+    const previousIdentity = this.#latest.get(sourceKey);
     this.#latest.set(sourceKey, identity);
-    if (latest === undefined || latest === identity) return 0;
+    if (previousIdentity === undefined || previousIdentity === identity) return 0;
     return this.#backoff.recordFailure([sourceKey, user], nowMs);
   }
 }

@@ -90,8 +90,8 @@ const methodNames = new Map<string, string>();
 /** Returns the method name for metrics, such as "ZooKeeper/getData". The strings are cached. */
 function getMethodName(request: ZooKeeperRequest | undefined): string {
   const type = request?.type ?? 'unknown';
-  const cached = methodNames.get(type);
-  if (cached !== undefined) return cached;
+  const cachedName = methodNames.get(type);
+  if (cachedName !== undefined) return cachedName;
   const method = `ZooKeeper/${type}`;
   methodNames.set(type, method);
   return method;
@@ -185,13 +185,13 @@ export class RequestProcessor {
     }
     const id = ++this.#lastId;
     const position = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
-    const translated =
+    const translatedRequest =
       'request' in packet ? this.#translate(packet.request, position) : packet.code;
-    const isRefused = typeof translated === 'number';
+    const isRefused = typeof translatedRequest === 'number';
     const watch = isRefused ? undefined : this.state.beginWatch(request!, this.#batch);
-    this.#enqueue(isRefused ? createNoOpRead(position) : translated);
+    this.#enqueue(isRefused ? createNoOpRead(position) : translatedRequest);
     const bytes = frame.length;
-    const code = isRefused ? translated : OK;
+    const code = isRefused ? translatedRequest : OK;
     this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch });
     this.#pendingBytes += bytes;
     this.#isExclusivePending = request !== undefined && EXCLUSIVE_REQUESTS.has(request.type);
@@ -315,9 +315,9 @@ export class RequestProcessor {
     });
   }
 
-  #pong(number: number): void {
+  #pong(confirmedPingCount: number): void {
     const { writer } = this.#context;
-    for (; this.#pongs < number; this.#pongs++) {
+    for (; this.#pongs < confirmedPingCount; this.#pongs++) {
       writer.reply(PING_XID, this.#zxid);
       writer.end();
     }
@@ -331,22 +331,23 @@ export class RequestProcessor {
   }
 
   #onResponse(delivery: RequestResult, nowMs: number): void {
-    const pending = this.#pending.shift();
-    assert(pending?.id === delivery.id, 'responses must arrive in request order');
+    const pendingRequest = this.#pending.shift();
+    assert(pendingRequest?.id === delivery.id, 'responses must arrive in request order');
     this.writeWatchEvents();
     if (delivery.type !== 'failure') this.#zxid = delivery.revision;
-    const { request, bytes, startedMs } = pending;
-    if (request?.type === 'setWatches' && this.#continueSetWatches(pending, delivery)) return;
+    const { request, bytes, startedMs } = pendingRequest;
+    if (request?.type === 'setWatches' && this.#continueSetWatches(pendingRequest, delivery))
+      return;
     this.#pendingBytes -= bytes;
     if (this.#pending.length === 0) this.#isExclusivePending = false;
-    const code = this.#reply(pending, delivery);
+    const code = this.#reply(pendingRequest, delivery);
     this.shouldClose ||=
       code === undefined || DISCONNECT_CODES.has(code) || request?.type === 'closeSession';
     if (code === undefined) return;
     const latencyMs = nowMs - startedMs;
     this.#context.counts.recordResponse(latencyMs);
     this.#counts.recordResponse(latencyMs);
-    this.#counts.last = { type: request?.type, xid: pending.xid, atMs: nowMs, latencyMs };
+    this.#counts.last = { type: request?.type, xid: pendingRequest.xid, atMs: nowMs, latencyMs };
     const { metrics } = this.#context;
     const labels = { method: getMethodName(request), code: getCodeName(code) };
     metrics.request(labels.method, labels.code, latencyMs / 1000);
@@ -358,12 +359,12 @@ export class RequestProcessor {
    * Continues a setWatches request, which is processed in chunks. Returns true if another chunk was
    * queued.
    */
-  #continueSetWatches(pending: PendingRequest, delivery: RequestResult): boolean {
-    const next = this.state.continueRestore(delivery, this.#batch);
-    if (next === undefined) return false;
+  #continueSetWatches(pendingRequest: PendingRequest, delivery: RequestResult): boolean {
+    const nextQuery = this.state.continueRestore(delivery, this.#batch);
+    if (nextQuery === undefined) return false;
     const id = ++this.#lastId;
-    this.#pending.push({ ...pending, id });
-    this.#batch.push(createRead(next, { id, floor: this.#zxid }));
+    this.#pending.push({ ...pendingRequest, id });
+    this.#batch.push(createRead(nextQuery, { id, floor: this.#zxid }));
     return true;
   }
 
@@ -380,14 +381,16 @@ export class RequestProcessor {
     return { ...delivery, result: { ...result, results } };
   }
 
-  #reply(pending: PendingRequest, delivery: RequestResult): number | undefined {
-    const { xid, request, watch } = pending;
+  #reply(pendingRequest: PendingRequest, delivery: RequestResult): number | undefined {
+    const { xid, request, watch } = pendingRequest;
     const reply = { writer: this.#context.writer, xid, zxid: this.#zxid };
     if (delivery.type === 'failure') return writeError(reply, toZooKeeperCode(delivery.code));
-    if (pending.code !== OK || request === undefined) return writeError(reply, pending.code);
-    const adjusted = this.#applyEnabledFlag(request, delivery);
+    if (pendingRequest.code !== OK || request === undefined)
+      return writeError(reply, pendingRequest.code);
+    const adjustedResult = this.#applyEnabledFlag(request, delivery);
     const code =
-      this.state.respondLocally(reply, request, watch) ?? writeResponse(reply, request, adjusted);
+      this.state.respondLocally(reply, request, watch) ??
+      writeResponse(reply, request, adjustedResult);
     if (watch !== undefined && code !== undefined)
       this.state.settleWatch(watch, request, code, this.#zxid);
     return code;

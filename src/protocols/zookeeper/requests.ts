@@ -99,8 +99,8 @@ export function isWrite({ type }: ZooKeeperRequest): boolean {
 
 /** Returns the error code if an operation of a multi is invalid regardless of the tree's state. */
 export function validateOperation(operation: Operation): number | undefined {
-  const translated = toTransactOperation(operation);
-  return typeof translated === 'number' ? translated : undefined;
+  const transactOperation = toTransactOperation(operation);
+  return typeof transactOperation === 'number' ? transactOperation : undefined;
 }
 
 function toPointRead({ type, path }: Read): PointRead {
@@ -151,9 +151,9 @@ function toTransaction({ operations }: Multi): CommandBody | number {
   if (operations.length > TRANSACTION_OPERATIONS_MAX) return BAD_ARGUMENTS;
   const transactOperations: TransactOperation[] = [];
   for (const operation of operations) {
-    const translated = toTransactOperation(operation);
-    const isValidOperation = typeof translated !== 'number';
-    transactOperations.push(isValidOperation ? translated : ALWAYS_FAILING_CHECK);
+    const transactOperation = toTransactOperation(operation);
+    const isValidOperation = typeof transactOperation !== 'number';
+    transactOperations.push(isValidOperation ? transactOperation : ALWAYS_FAILING_CHECK);
     if (!isValidOperation) break;
   }
   return { kind: 'transact', guards: [], operations: transactOperations };
@@ -217,7 +217,7 @@ function toStoredAcl(acl: readonly RequestedAclEntry[]): readonly AclEntry[] | n
   for (const entry of acl) {
     const storedEntry = toStoredAclEntry(entry);
     if (typeof storedEntry === 'number') return storedEntry;
-    if (!storedAcl.some((earlier) => isSameAclEntry(earlier, storedEntry)))
+    if (!storedAcl.some((existingEntry) => isSameAclEntry(existingEntry, storedEntry)))
       storedAcl.push(storedEntry);
   }
   return storedAcl;

@@ -140,8 +140,10 @@ function toRejectionCode({ type }: ZooKeeperRequest | Operation, { code }: Rejec
 function writeMultiFailure(reply: ReplyContext, { operations }: Multi, rejection: RejectedOutcome) {
   const { writer, xid, zxid } = reply;
   const { position } = rejection;
-  const failed = operations[position];
-  const code = failed && (validateOperation(failed) ?? toRejectionCode(failed, rejection));
+  const failedOperation = operations[position];
+  const code =
+    failedOperation &&
+    (validateOperation(failedOperation) ?? toRejectionCode(failedOperation, rejection));
   // As in ZooKeeper, a marshalling error fails the whole request once that operation is reached.
   if (code === undefined || code === MARSHALLING_ERROR) return writeError(reply, code);
   writer.reply(xid, zxid);

@@ -91,14 +91,14 @@ export class ServiceRouting {
     const samples = groups.map((group) => {
       return { ...group.sample, multiplicity: group.instances.size, group };
     });
-    const effective = effectiveInstances(samples, this.#split, { maxWeight: 'none' });
-    const enabled = new Set(effective.filter(receivesTraffic).map(({ group }) => group));
+    const routedSamples = effectiveInstances(samples, this.#split, { maxWeight: 'none' });
+    const enabledGroups = new Set(routedSamples.filter(receivesTraffic).map(({ group }) => group));
     for (const group of groups) {
-      if (group.isDisabled !== enabled.has(group)) continue;
+      if (group.isDisabled !== enabledGroups.has(group)) continue;
       group.isDisabled = !group.isDisabled;
       for (const path of group.instances.keys()) this.#dirtyPaths.add(path);
     }
-    const changed: string[] = [];
+    const changedPaths: string[] = [];
     for (const path of this.#dirtyPaths) {
       const group = this.#groupByPath.get(path);
       const isDisabled = group?.isDisabled === true;
@@ -107,10 +107,10 @@ export class ServiceRouting {
       else this.#disabled.delete(path);
       // Report only instances that are still candidates for traffic. One that has left or failed
       // already triggers its own watch event.
-      if (group !== undefined) changed.push(path);
+      if (group !== undefined) changedPaths.push(path);
     }
     this.#dirtyPaths.clear();
-    return changed;
+    return changedPaths;
   }
 
   #groupFor(sample: Routable): Group {

@@ -99,16 +99,18 @@ export class JwtAuthenticator {
    */
   identify(token: string): AuthResult | Promise<AuthResult> {
     const hash = createHash('sha256').update(token).digest('base64');
-    const cached = this.#tokenCache.peek(hash);
-    if (cached !== undefined && this.#isStillValid(cached)) return cached.bearer;
+    const cachedToken = this.#tokenCache.peek(hash);
+    if (cachedToken !== undefined && this.#isStillValid(cachedToken)) return cachedToken.bearer;
     this.#tokenCache.delete(hash);
-    const inFlight = this.#inFlight.get(hash);
-    if (inFlight !== undefined) return inFlight;
+    const inFlightCheck = this.#inFlight.get(hash);
+    if (inFlightCheck !== undefined) return inFlightCheck;
     if (this.#inFlight.size >= JWT_CHECKS_MAX)
       return new RollcallError('OVERLOADED', 'too many JWT verifications in progress: try again');
-    const pending = this.#authenticate({ token, hash }).finally(() => this.#inFlight.delete(hash));
-    this.#inFlight.set(hash, pending);
-    return pending;
+    const pendingCheck = this.#authenticate({ token, hash }).finally(() =>
+      this.#inFlight.delete(hash),
+    );
+    this.#inFlight.set(hash, pendingCheck);
+    return pendingCheck;
   }
 
   #isStillValid({ bearer, issuer, keys }: VerifiedToken): boolean {
@@ -121,20 +123,20 @@ export class JwtAuthenticator {
     );
   }
 
-  async #authenticate(presented: PresentedToken): Promise<AuthResult> {
-    const issuer = await this.#findIssuer(presented);
+  async #authenticate(presentedToken: PresentedToken): Promise<AuthResult> {
+    const issuer = await this.#findIssuer(presentedToken);
     if (issuer instanceof RollcallError) return issuer;
     const issuerKeys = this.#getIssuerKeys(issuer.rule);
     const { current } = issuerKeys;
-    const result = current && (await this.#verify(presented, issuer, current));
+    const result = current && (await this.#verify(presentedToken, issuer, current));
     if (result !== undefined) return result;
     // No keys are cached yet, or the issuer has rotated to a new key.
     const keys = await issuerKeys.refresh();
     if (keys instanceof RollcallError) return keys;
     const noKeyReason = `${issuer.rule.issuer} has no key that matches the token's signature`;
     return (
-      (await this.#verify(presented, issuer, keys)) ??
-      unverifiedJwtError(noKeyReason, await decodeClaims(presented.token))
+      (await this.#verify(presentedToken, issuer, keys)) ??
+      unverifiedJwtError(noKeyReason, await decodeClaims(presentedToken.token))
     );
   }
 
@@ -144,9 +146,9 @@ export class JwtAuthenticator {
    */
   #enqueueVerification<T>(verify: () => Promise<T>): Promise<T> {
     const queueIndex = this.#verificationCount++ % this.#verifyQueues.length;
-    const verified = this.#verifyQueues[queueIndex]!.then(verify);
-    this.#verifyQueues[queueIndex] = verified.catch(() => {});
-    return verified;
+    const verification = this.#verifyQueues[queueIndex]!.then(verify);
+    this.#verifyQueues[queueIndex] = verification.catch(() => {});
+    return verification;
   }
 
   /**
@@ -221,10 +223,12 @@ async function verifyWithAny(
   } catch (error) {
     if (error instanceof errors.JWKSMultipleMatchingKeys) {
       for await (const key of error) {
-        const verified = await jwtVerify(token, key, verifyOptions).catch((keyError: unknown) => {
-          if (!isSignatureMismatch(keyError)) throw keyError;
-        });
-        if (verified !== undefined) return verified;
+        const verifyResult = await jwtVerify(token, key, verifyOptions).catch(
+          (keyError: unknown) => {
+            if (!isSignatureMismatch(keyError)) throw keyError;
+          },
+        );
+        if (verifyResult !== undefined) return verifyResult;
       }
     } else if (!isSignatureMismatch(error) || decodeProtectedHeader(token).kid !== undefined)
       throw error;

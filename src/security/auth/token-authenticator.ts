@@ -125,7 +125,7 @@ export class TokenAuthenticator {
         ? this.#jwtAuthenticator.identify(text)
         : this.#authenticateToken(parsedToken, client);
     if (result instanceof Promise)
-      return result.then((resolved) => this.#throttleFailure(resolved, attempt));
+      return result.then((authResult) => this.#throttleFailure(authResult, attempt));
     return this.#throttleFailure(result, attempt);
   }
 

@@ -99,8 +99,8 @@ export class TlsAcceptor {
       if (error.code !== 'ECONNRESET') onHandshakeError(error, socket);
       socket.destroy();
     });
-    this.#unwatch = source.onChange((updated) =>
-      this.#server.setSecureContext(toContextOptions(updated)),
+    this.#unwatch = source.onChange((newCredentials) =>
+      this.#server.setSecureContext(toContextOptions(newCredentials)),
     );
   }
 

@@ -116,10 +116,11 @@ function parseDerElements(bytes: Buffer): DerElement[] {
   for (let offset = 0; offset < bytes.length; ) {
     const firstLengthByte = bytes[offset + 1]!;
     const lengthBytes = firstLengthByte < 0x80 ? 0 : firstLengthByte & 0x7f;
-    const begin = offset + 2 + lengthBytes;
+    const contentStart = offset + 2 + lengthBytes;
     const end =
-      begin + (lengthBytes === 0 ? firstLengthByte : bytes.readUIntBE(offset + 2, lengthBytes));
-    const [content, encoded] = [bytes.subarray(begin, end), bytes.subarray(offset, end)];
+      contentStart +
+      (lengthBytes === 0 ? firstLengthByte : bytes.readUIntBE(offset + 2, lengthBytes));
+    const [content, encoded] = [bytes.subarray(contentStart, end), bytes.subarray(offset, end)];
     elements.push({ tag: bytes[offset]!, content, encoded });
     offset = end;
   }
@@ -156,7 +157,7 @@ function formatOid(type: Buffer): string {
     numbers.push(number);
     number = 0;
   }
-  const [firstTwoArcs = 0, ...rest] = numbers;
-  const first = Math.min(Math.floor(firstTwoArcs / 40), 2);
-  return [first, firstTwoArcs - first * 40, ...rest].join('.');
+  const [firstTwoArcs = 0, ...remainingArcs] = numbers;
+  const firstArc = Math.min(Math.floor(firstTwoArcs / 40), 2);
+  return [firstArc, firstTwoArcs - firstArc * 40, ...remainingArcs].join('.');
 }

@@ -207,13 +207,13 @@ function checkTrusted(
   authorities: readonly X509Certificate[],
   { cert, ca }: CredentialFiles,
 ): void {
-  let current = leaf!;
+  let currentCertificate = leaf!;
   // Each iteration follows one intermediate certificate up the chain.
   for (let step = 0; step <= intermediates.length; step++) {
     const isSigner = (candidate: X509Certificate) =>
-      current.checkIssued(candidate) && current.verify(candidate.publicKey);
+      currentCertificate.checkIssued(candidate) && currentCertificate.verify(candidate.publicKey);
     if (authorities.some(isSigner)) return;
-    current = intermediates.find(isSigner) ?? current;
+    currentCertificate = intermediates.find(isSigner) ?? currentCertificate;
   }
   throw invalidArgument(
     `${cert} is not signed by any CA in ${ca}: peers with the same CA file would reject this member. ` +
@@ -260,14 +260,14 @@ export function parseCertificates(
   path: string,
 ): [X509Certificate, ...X509Certificate[]] {
   const blocks = text.match(CERTIFICATE_PATTERN) ?? [];
-  const [first, ...others] = blocks.map((block, i) => {
+  const [firstCertificate, ...otherCertificates] = blocks.map((block, i) => {
     try {
       return new X509Certificate(block);
     } catch {
       throw invalidArgument(`${path}: certificate ${i + 1} of ${blocks.length} is corrupt`);
     }
   });
-  if (first !== undefined) return [first, ...others];
+  if (firstCertificate !== undefined) return [firstCertificate, ...otherCertificates];
   throw invalidArgument(
     `${path} contains no certificate: expected PEM, -----BEGIN CERTIFICATE-----`,
   );
@@ -288,9 +288,9 @@ export function validateValidityPeriod({ validFrom, validTo }: X509Certificate, 
  * without extended key usage is valid for both.
  */
 export function validateKeyUsage({ keyUsage }: X509Certificate): string | undefined {
-  const missing = REQUIRED_KEY_USAGES.filter(([id]) => keyUsage?.includes(id) === false);
-  if (missing.length === 0) return undefined;
-  return `the certificate's extended key usage lacks ${missing.map(([, name]) => name).join(' and ')}`;
+  const missingUsages = REQUIRED_KEY_USAGES.filter(([id]) => keyUsage?.includes(id) === false);
+  if (missingUsages.length === 0) return undefined;
+  return `the certificate's extended key usage lacks ${missingUsages.map(([, name]) => name).join(' and ')}`;
 }
 
 /** Formats the certificate's subject on a single line. */

@@ -89,10 +89,11 @@ function parseSanUris(expectedKind: IdentityKind, names = ''): [cluster: string,
 /** Returns whether any of a certificate's identities authenticates the expected member. */
 export function matchesMember(
   identities: readonly MemberIdentity[],
-  expected: MemberIdentity,
+  expectedMember: MemberIdentity,
 ): boolean {
   return identities.some(
     ({ cluster, member }) =>
-      cluster === expected.cluster && (member === ANY_MEMBER || member === expected.member),
+      cluster === expectedMember.cluster &&
+      (member === ANY_MEMBER || member === expectedMember.member),
   );
 }

@@ -159,13 +159,13 @@ export class AuthzPrecheck {
   /** Proposes a barrier, and resubmits the request when the barrier is applied or times out. */
   #retryAfterBarrier(connection: ClientConnection, request: WriteRequest): void {
     const { changes, clock, host } = this.#deps;
-    const waiting: Request[] = [];
+    const queuedRequests: Request[] = [];
     this.bytes += requestBytes(request);
-    if (connection.ordered) this.#queuedRequests.set(connection, waiting);
+    if (connection.ordered) this.#queuedRequests.set(connection, queuedRequests);
     const deliver = ([delivery]: readonly Delivery[]): void => {
       this.#barrierResults.set(request, delivery?.type === 'outcome' ? 'applied' : 'late');
       this.#queuedRequests.delete(connection);
-      for (const pendingRequest of [request, ...waiting]) {
+      for (const pendingRequest of [request, ...queuedRequests]) {
         this.bytes -= requestBytes(pendingRequest);
         if (!connection.isClosed) host.handle(connection, pendingRequest);
       }
@@ -231,7 +231,7 @@ export const BARRIER_READ: ReadRequest = {
  * cause.
  */
 export function createAuthzRecheckQueue({ clock, reads, host }: AuthzRecheckDeps) {
-  let waiting: (() => void)[] = [];
+  let pendingRechecks: (() => void)[] = [];
   let count = 0;
   return {
     /**
@@ -241,16 +241,16 @@ export function createAuthzRecheckQueue({ clock, reads, host }: AuthzRecheckDeps
     enqueue(recheck: () => void): void {
       if (count >= UNAUTHORIZED_CALLS_MAX) return recheck();
       count++;
-      waiting.push(recheck);
+      pendingRechecks.push(recheck);
     },
     /**
      * Starts one linearizable read, after which all waiting authorization rechecks run. Called once
      * per session tick (100 ms).
      */
     tick(): void {
-      if (waiting.length === 0) return;
-      const rechecks = waiting;
-      waiting = [];
+      if (pendingRechecks.length === 0) return;
+      const rechecks = pendingRechecks;
+      pendingRechecks = [];
       const deliver = (): void => {
         count -= rechecks.length;
         for (const recheck of rechecks) recheck();
@@ -324,17 +324,17 @@ function checkRuleChangeSafety(
 function describeUnauthenticatedPeerPorts(members: readonly MemberView[]): string | undefined {
   const joinNames = (views: readonly MemberView[]) =>
     views.map(({ status }) => status.name).join(', ');
-  const unreachable = members.filter(({ reachable }) => !reachable);
-  const unprotected = members.filter(
+  const unreachableMembers = members.filter(({ reachable }) => !reachable);
+  const unprotectedMembers = members.filter(
     ({ reachable, status }) => reachable && allowsUnauthenticatedPeers(status.peerAuth),
   );
   const warnings = [
-    ...(unprotected.length > 0
-      ? [`these members allow joining without authentication: ${joinNames(unprotected)}`]
+    ...(unprotectedMembers.length > 0
+      ? [`these members allow joining without authentication: ${joinNames(unprotectedMembers)}`]
       : []),
-    ...(unreachable.length > 0
+    ...(unreachableMembers.length > 0
       ? [
-          `these members are unreachable and may allow unauthenticated joins: ${joinNames(unreachable)}`,
+          `these members are unreachable and may allow unauthenticated joins: ${joinNames(unreachableMembers)}`,
         ]
       : []),
   ];
@@ -343,11 +343,11 @@ function describeUnauthenticatedPeerPorts(members: readonly MemberView[]): strin
 }
 
 function describeDeregistrations(losses: readonly ServiceImpact[]): string | undefined {
-  const worst = losses.find(
+  const affectedService = losses.find(
     ({ instances, leaving }) => leaving > DEREGISTERED_FRACTION_MAX * instances,
   );
-  if (worst === undefined) return undefined;
-  const { service, instances, leaving } = worst;
+  if (affectedService === undefined) return undefined;
+  const { service, instances, leaving } = affectedService;
   return `${leaving} of ${instances} instances of ${service} would lose permission to register: ${DEREGISTRATION_HINT}`;
 }
 

@@ -41,11 +41,11 @@ export class ClusterCallCounts {
   refresh(): void {
     const { calls } = this.#deps;
     const services = calls.recentServices();
-    const ranked = services.map((service) => ({
+    const failureCounts = services.map((service) => ({
       service,
       failures: this.getWindow(service).failures,
     }));
-    this.#sharedCounts = ranked
+    this.#sharedCounts = failureCounts
       .sort((a, b) => b.failures - a.failures)
       .slice(0, CALL_COUNTS_SHARED_MAX)
       .map(({ service }) => {

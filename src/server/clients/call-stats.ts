@@ -151,8 +151,8 @@ export class CallStatsStore {
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): CallStatsResponse {
     const { authorizer, clock } = this.#deps;
-    const now = this.#minuteNumberAt(clock.nowMs());
-    const minutes = this.#minutes.filter(({ number }) => number > now - minuteCount);
+    const currentMinute = this.#minuteNumberAt(clock.nowMs());
+    const minutes = this.#minutes.filter(({ number }) => number > currentMinute - minuteCount);
     const root = resolveNamespaceRoot(principal);
     if (service === '') {
       const isVisible = (qualifiedName: string): boolean =>
@@ -212,8 +212,8 @@ export class CallStatsStore {
   }
 
   #recentMinutes(): readonly MinuteBucket[] {
-    const now = this.#minuteNumberAt(this.#deps.clock.nowMs());
-    return this.#minutes.slice(-2).filter(({ number }) => number >= now - 1);
+    const currentMinute = this.#minuteNumberAt(this.#deps.clock.nowMs());
+    return this.#minutes.slice(-2).filter(({ number }) => number >= currentMinute - 1);
   }
 
   /** Cumulative statistics since this member started counting, by full service name. */
@@ -288,13 +288,13 @@ export class CallStatsStore {
 
   #getMinuteBucket(nowMs: number): MinuteBucket {
     const number = this.#minuteNumberAt(nowMs);
-    const last = this.#minutes.at(-1);
-    if (last?.number === number) return last;
+    const lastBucket = this.#minutes.at(-1);
+    if (lastBucket?.number === number) return lastBucket;
     const minute = new MinuteBucket(number);
     this.#minutes.push(minute);
     while (this.#minutes[0]!.number <= number - CALLS_MINUTES) this.#minutes.shift();
-    for (const old of this.#minutes)
-      if (old.number <= number - CALLS_INSTANCE_MINUTES) old.dropInstances();
+    for (const bucket of this.#minutes)
+      if (bucket.number <= number - CALLS_INSTANCE_MINUTES) bucket.dropInstances();
     for (const qualifiedName of this.#totals.keys())
       if (!this.#minutes.some(({ services }) => services.has(qualifiedName))) {
         this.#totals.delete(qualifiedName);
@@ -391,23 +391,23 @@ class MinuteBucket {
   }
 
   merge(times: CallTimes, row: CallTimesRow, quotaKey: string): void {
-    const before = times.steps.length;
+    const previousBucketCount = times.steps.length;
     times.merge(row);
-    const steps = times.steps.length - before;
-    if (steps > 0) this.#accountBytes(steps * BUCKET_BYTES, quotaKey);
+    const addedBucketCount = times.steps.length - previousBucketCount;
+    if (addedBucketCount > 0) this.#accountBytes(addedBucketCount * BUCKET_BYTES, quotaKey);
   }
 
   /** Drops the per-instance statistics and returns the number of bytes freed. */
   dropInstances(): number {
     if (!this.#hasInstances) return 0;
     this.#hasInstances = false;
-    const before = this.bytes;
+    const previousBytes = this.bytes;
     this.bytes = 0;
     for (const [qualifiedName, { times, instances }] of this.services) {
       instances.clear();
       this.bytes += CELL_BYTES + qualifiedName.length + times.steps.length * BUCKET_BYTES;
     }
-    return before - this.bytes;
+    return previousBytes - this.bytes;
   }
 
   #withinFairShare(quotaKey: string): boolean {

@@ -75,10 +75,10 @@ export function createClientSubsystem(
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
-  const shared = { authorizer, reads, reports, sessions, watches, calls };
-  const intake = new RequestAdmission({ ...deps, ...shared, authzPrecheck }, limits);
+  const sharedComponents = { authorizer, reads, reports, sessions, watches, calls };
+  const intake = new RequestAdmission({ ...deps, ...sharedComponents, authzPrecheck }, limits);
   return {
-    ...shared,
+    ...sharedComponents,
     ...catalogViews,
     intake,
     authzRecheck,
@@ -141,12 +141,12 @@ interface ConnectionHolders {
 }
 
 /** Releases everything that the member keeps for a closed connection. */
-function release(connection: ClientConnection, holders: ConnectionHolders): void {
-  holders.watches.stopAll(connection);
-  holders.reads.onConnectionClosed();
-  holders.sessions.closed(connection);
-  holders.connections.delete(connection);
-  holders.flusher.delete(connection);
+function release(connection: ClientConnection, components: ConnectionHolders): void {
+  components.watches.stopAll(connection);
+  components.reads.onConnectionClosed();
+  components.sessions.closed(connection);
+  components.connections.delete(connection);
+  components.flusher.delete(connection);
 }
 
 interface FlusherDeps {
@@ -297,8 +297,10 @@ export class ConnectionTicker {
       if (namespaceError !== undefined)
         connection.push({ type: 'evicted', reason: namespaceError });
       if (namespaceError !== undefined || rbac.mode === 'open') continue;
-      const watched = [...connection.watches.values()].map(({ channel }) => channel);
-      const deniedPath = watched.find((channel) => !canWatch(rbac, identities, channel))?.path;
+      const watchedChannels = [...connection.watches.values()].map(({ channel }) => channel);
+      const deniedPath = watchedChannels.find(
+        (channel) => !canWatch(rbac, identities, channel),
+      )?.path;
       if (deniedPath === undefined && rbac.hasAnyRole(identities, root)) continue;
       const { reason } = rbac.authorize(
         identities,

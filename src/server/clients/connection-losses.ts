@@ -26,19 +26,23 @@ export class InstanceLosses {
    * `departures` are the service's deregistration records, oldest first. `now` is in Unix
    * milliseconds.
    */
-  constructor(departures: readonly Departure[], present: PresentInstances, now: number) {
+  constructor(departures: readonly Departure[], presentInstances: PresentInstances, now: number) {
     this.#last = departures.at(-1);
-    const latest = new Map(departures.map((departure) => [departure.id, departure]));
-    const departed = [...latest.values()].filter(({ id }) => !present.has(id));
-    this.#losses = departed
+    const latestDepartureById = new Map(departures.map((departure) => [departure.id, departure]));
+    const absentInstances = [...latestDepartureById.values()].filter(
+      ({ id }) => !presentInstances.has(id),
+    );
+    this.#losses = absentInstances
       .filter((departure) => isLoss(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
       .map(({ time, revision }) => {
-        const departedSince = departed.filter(
+        const departedSince = absentInstances.filter(
           (departure) => departure.createRevision < revision && departure.revision >= revision,
         );
         return {
           time,
-          shrinkage: departedSince.length - countNewInstances(present, latest, revision),
+          shrinkage:
+            departedSince.length -
+            countNewInstances(presentInstances, latestDepartureById, revision),
         };
       });
   }
@@ -48,12 +52,15 @@ export class InstanceLosses {
    * of its ID, so a crash loop counts only once.
    */
   at(now: number): Pick<HealthInput, 'lost' | 'lastDeparture'> {
-    const recent = this.#losses.filter(({ time }) => now - time < DEPARTURE_WINDOW_MS);
-    const shrinkage = Math.max(0, ...recent.map((loss) => loss.shrinkage));
-    const last = this.#last;
+    const recentLosses = this.#losses.filter(({ time }) => now - time < DEPARTURE_WINDOW_MS);
+    const shrinkage = Math.max(0, ...recentLosses.map((loss) => loss.shrinkage));
+    const lastDeparture = this.#last;
     return {
-      lost: Math.min(recent.length, shrinkage),
-      lastDeparture: last && { ageMs: now - last.time, isLoss: isLoss(last) },
+      lost: Math.min(recentLosses.length, shrinkage),
+      lastDeparture: lastDeparture && {
+        ageMs: now - lastDeparture.time,
+        isLoss: isLoss(lastDeparture),
+      },
     };
   }
 }
@@ -64,12 +71,12 @@ function isLoss({ reason }: Departure): boolean {
 
 /** Counts the instances that joined after a revision, excluding those that only re-registered. */
 function countNewInstances(
-  present: PresentInstances,
+  presentInstances: PresentInstances,
   departures: ReadonlyMap<string, Departure>,
   revision: Revision,
 ): number {
   let count = 0;
-  for (const [id, { createRevision }] of present) {
+  for (const [id, { createRevision }] of presentInstances) {
     if (createRevision < revision) continue;
     const previousDeparture = departures.get(id);
     if (

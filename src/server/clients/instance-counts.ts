@@ -83,8 +83,11 @@ export class InstanceCounts {
     const lastDepartureTime = tree.departures(service).at(-1)?.time ?? 0;
     const serviceNode = tree.get(path);
     counts.setExpected(decodeExpectedCount(serviceNode?.data), serviceNode?.stat.modifyTime ?? 0);
-    const latest = Math.max(lastDepartureTime, counts.since);
-    counts.since = nodes.reduce((time, { stat }) => Math.max(time, stat.modifyTime), latest);
+    const lastChangeTime = Math.max(lastDepartureTime, counts.since);
+    counts.since = nodes.reduce(
+      (time, { stat }) => Math.max(time, stat.modifyTime),
+      lastChangeTime,
+    );
     return counts;
   }
 }
@@ -123,15 +126,15 @@ class ServiceCounts implements StateCounts {
 
   /** Sets or removes the state of one instance. Returns whether the per-state counts changed. */
   set(id: string, entry: InstanceEntry | undefined): boolean {
-    const before = this.#entries.get(id);
+    const previousEntry = this.#entries.get(id);
     this.#losses = undefined;
-    if (before !== undefined) this[COUNTER_BY_STATE[before.state]]--;
+    if (previousEntry !== undefined) this[COUNTER_BY_STATE[previousEntry.state]]--;
     if (entry === undefined) this.#entries.delete(id);
     else {
       this[COUNTER_BY_STATE[entry.state]]++;
       this.#entries.set(id, entry);
     }
-    return before?.state !== entry?.state;
+    return previousEntry?.state !== entry?.state;
   }
 }
 

@@ -247,9 +247,9 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
     },
     execute: (tree, { service, id }, { root }) => {
       const departures = id === '' ? tree.departures(service) : tree.departures(service, id);
-      const inNamespace =
+      const namespaceDepartures =
         root === ROOT ? departures : departures.filter(belongsToCurrentNamespace(tree, root));
-      return { type: 'departures', departures: inNamespace.map(withRelativeService) };
+      return { type: 'departures', departures: namespaceDepartures.map(withRelativeService) };
     },
   },
   findDepartures: {
@@ -413,8 +413,8 @@ function belongsToCurrentNamespace(
   tree: Tree,
   root: string,
 ): (record: { readonly revision: Revision }) => boolean {
-  const since = tree.stat(root)?.createRevision ?? NO_INDEX;
-  return ({ revision }) => revision > since;
+  const namespaceCreateRevision = tree.stat(root)?.createRevision ?? NO_INDEX;
+  return ({ revision }) => revision > namespaceCreateRevision;
 }
 
 /**
@@ -446,8 +446,8 @@ function searchDepartures(
 function listRules({ rbac }: Tree, root: string): readonly NamedRule[] {
   const namespaceRules = rbac.rules(root);
   if (root === ROOT) return namespaceRules;
-  const mode = rbac.rules().filter(({ rule }) => rule.kind === 'mode');
-  return [...namespaceRules, ...mode].sort((a, b) => compareNames(a.rule.kind, b.rule.kind));
+  const modeRules = rbac.rules().filter(({ rule }) => rule.kind === 'mode');
+  return [...namespaceRules, ...modeRules].sort((a, b) => compareNames(a.rule.kind, b.rule.kind));
 }
 
 function listServices(
@@ -481,7 +481,7 @@ function listSuspects(
   const isReadable = ({ path, row }: SuspectInfo) =>
     tree.canRead(path, identities) &&
     (isAllowedByEntries(row.acl, READ, identities) || tree.rbac.isAdmin(identities, path));
-  const remaining = tree.members
+  const suspectsAfterCursor = tree.members
     .suspects(servicePath(service))
     .map((suspect) => ({ id: lastPathSegment(suspect.path), suspect }))
     .filter(({ id }) => compareNames(id, after) > 0)
@@ -489,7 +489,7 @@ function listSuspects(
   const rememberMs = getSuspectTimeoutMs(tree.settings(service)?.settings.fields ?? {});
   const suspects: RememberedSuspect[] = [];
   let bytes = 0;
-  for (const { suspect } of remaining) {
+  for (const { suspect } of suspectsAfterCursor) {
     if (!isReadable(suspect)) continue;
     const { row, isListed: served, timedOutAt } = suspect;
     bytes += row.data.length;
@@ -554,10 +554,10 @@ function listAuditEntries(
     return { ...entry, subject: toRelative(entry.subject) };
   });
   const auditPage = { entries, more: page.more };
-  const combined = withValues
+  const combinedPage = withValues
     ? mergeNewestFirst([auditPage, listChanges(tree, request, context)], request.limit)
     : auditPage;
-  return { type: 'audit', ...combined };
+  return { type: 'audit', ...combinedPage };
 }
 
 /**
@@ -587,13 +587,17 @@ function mergeNewestFirst(pages: readonly ChangesPage[], limit: number): Changes
   // the other page.
   const pageEndRevisions = pages.map(({ entries, more }) => (more ? entries.at(-1)!.revision : 0));
   const cutoffRevision = Math.max(...pageEndRevisions);
-  const merged = pages.flatMap(({ entries }) => entries).sort((a, b) => b.revision - a.revision);
-  const entries = merged.filter(({ revision }) => revision >= cutoffRevision).slice(0, limit);
-  return { entries, more: entries.length < merged.length || cutoffRevision > 0 };
+  const mergedEntries = pages
+    .flatMap(({ entries }) => entries)
+    .sort((a, b) => b.revision - a.revision);
+  const entries = mergedEntries
+    .filter(({ revision }) => revision >= cutoffRevision)
+    .slice(0, limit);
+  return { entries, more: entries.length < mergedEntries.length || cutoffRevision > 0 };
 }
 
-function pageLimit(requested: number): number {
-  return requested > 0 && requested < PAGE_NODES_MAX ? requested : PAGE_NODES_MAX;
+function pageLimit(requestedLimit: number): number {
+  return requestedLimit > 0 && requestedLimit < PAGE_NODES_MAX ? requestedLimit : PAGE_NODES_MAX;
 }
 
 /**
@@ -621,7 +625,9 @@ function countVisible(tree: Tree, path: string, context: PointReadContext) {
   if (typeof count !== 'number' || !shouldHideSuspects(tree, context)) return count;
   return (
     count -
-    tree.hidden.countBelow(path, (step) => tree.isAllowedByNodeAcl(step, context.identities))
+    tree.hidden.countBelow(path, (nodePath) =>
+      tree.isAllowedByNodeAcl(nodePath, context.identities),
+    )
   );
 }
 
@@ -657,25 +663,28 @@ function readPoint(tree: Tree, query: PointRead, context: PointReadContext): Que
   if (denial !== undefined) return deniedResponse(denial, context);
   if (isHiddenFrom(context, tree, path)) return NOT_FOUND_RESPONSES[query.type];
   if (!isAllowedByAcl(tree, query, identities)) return deniedResponse(path, context);
-  const hidden = shouldHideSuspects(tree, context) ? tree.hidden : undefined;
+  const hiddenNodes = shouldHideSuspects(tree, context) ? tree.hidden : undefined;
   const stat = query.type === 'get' ? undefined : tree.stat(path);
-  const visible = stat && hidden ? hidden.visibleStat(path, stat) : stat;
+  const visibleStat = stat && hiddenNodes ? hiddenNodes.visibleStat(path, stat) : stat;
   switch (query.type) {
     case 'get': {
       const node = tree.get(path);
       const visibleNode =
-        node && hidden ? { ...node, stat: hidden.visibleStat(path, node.stat) } : node;
+        node && hiddenNodes ? { ...node, stat: hiddenNodes.visibleStat(path, node.stat) } : node;
       return { type: 'node', node: visibleNode && withRelativePath(visibleNode) };
     }
     case 'stat': {
       const isRedacted = lacksReadPermission && tree.rbac.mode === 'enforce';
-      return { type: 'stat', stat: visible && isRedacted ? redactStat(session, visible) : visible };
+      return {
+        type: 'stat',
+        stat: visibleStat && isRedacted ? redactStat(session, visibleStat) : visibleStat,
+      };
     }
     case 'names':
       return {
         type: 'names',
-        stat: visible,
-        names: hidden?.visibleNames(path) ?? tree.names(path),
+        stat: visibleStat,
+        names: hiddenNodes?.visibleNames(path) ?? tree.names(path),
       };
     default:
       return unreachable(query);

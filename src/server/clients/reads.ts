@@ -176,14 +176,15 @@ export class ReadScheduler {
    * earlier requests on `activeConnections`.
    */
   run(activeConnections: Iterable<ClientConnection>): void {
-    const applied = this.#deps.state.tree.revision;
-    for (let slot = this.#awaitingApply.take(applied); slot !== undefined; ) {
+    const appliedIndex = this.#deps.state.tree.revision;
+    for (let slot = this.#awaitingApply.take(appliedIndex); slot !== undefined; ) {
       this.#markReady(slot);
-      slot = this.#awaitingApply.take(applied);
+      slot = this.#awaitingApply.take(appliedIndex);
     }
     for (const connection of activeConnections)
       if (connection.workCount > 0) this.#ready.add(connection);
-    if (this.#ready.run((connection) => this.#runReady(connection, applied))) this.#deps.wake();
+    if (this.#ready.run((connection) => this.#runReady(connection, appliedIndex)))
+      this.#deps.wake();
   }
 
   /**
@@ -234,10 +235,10 @@ export class ReadScheduler {
     if (nowMs < this.#nextDeadlineMs && !this.#hasClosedConnections) return;
     this.#hasClosedConnections = false;
     this.#nextDeadlineMs = Number.POSITIVE_INFINITY;
-    const applied = this.#deps.state.tree.revision;
+    const appliedIndex = this.#deps.state.tree.revision;
     for (const slot of this.#pending) {
       if (slot.connection.isClosed) this.#pending.delete(slot);
-      else if (slot.index <= applied && !slot.connection.ordered) continue;
+      else if (slot.index <= appliedIndex && !slot.connection.ordered) continue;
       else if (slot.deadlineMs <= nowMs) this.fail(slot, toTimeoutFailure(slot));
       else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
     }
@@ -264,9 +265,9 @@ export class ReadScheduler {
    * Runs a connection's ready reads until its send capacity or the time slice is used up. The rest
    * run after the next flush.
    */
-  #runReady(connection: ClientConnection, applied: number): void {
+  #runReady(connection: ClientConnection, appliedIndex: number): void {
     while (connection.hasCapacity) {
-      const slot = connection.nextWork(applied);
+      const slot = connection.nextWork(appliedIndex);
       if (slot === undefined) return;
       this.#execute(slot);
       if (!this.#ready.hasTime) return this.#ready.add(connection);
@@ -406,27 +407,27 @@ export class ReadIndexHeap {
     const slots = this.#slots;
     let position = slots.length;
     while (position > 0) {
-      const parent = (position - 1) >>> 1;
-      if (slots[parent]!.index <= slot.index) break;
-      slots[position] = slots[parent]!;
-      position = parent;
+      const parentPosition = (position - 1) >>> 1;
+      if (slots[parentPosition]!.index <= slot.index) break;
+      slots[position] = slots[parentPosition]!;
+      position = parentPosition;
     }
     slots[position] = slot;
   }
 
   /** Removes and returns the read with the lowest index if that index is at most `applied`. */
   take(applied: number): Slot | undefined {
-    const first = this.#slots[0];
-    if (first === undefined || first.index > applied) return undefined;
-    const last = this.#slots.pop()!;
-    if (last !== first) this.#siftDown(last);
-    return first;
+    const firstSlot = this.#slots[0];
+    if (firstSlot === undefined || firstSlot.index > applied) return undefined;
+    const lastSlot = this.#slots.pop()!;
+    if (lastSlot !== firstSlot) this.#siftDown(lastSlot);
+    return firstSlot;
   }
 
   /** Removes all reads that do not match the predicate. */
   retain(predicate: (slot: Slot) => boolean): void {
-    const remaining = this.#slots.filter(predicate);
-    this.#slots = remaining.sort((a, b) => a.index - b.index);
+    const retainedSlots = this.#slots.filter(predicate);
+    this.#slots = retainedSlots.sort((a, b) => a.index - b.index);
   }
 
   /** Inserts a slot at the vacant root and sifts it down to restore the heap order. */
@@ -434,12 +435,16 @@ export class ReadIndexHeap {
     const slots = this.#slots;
     let position = 0;
     for (;;) {
-      let child = 2 * position + 1;
-      if (child >= slots.length) break;
-      if (child + 1 < slots.length && slots[child + 1]!.index < slots[child]!.index) child++;
-      if (slots[child]!.index >= slot.index) break;
-      slots[position] = slots[child]!;
-      position = child;
+      let childPosition = 2 * position + 1;
+      if (childPosition >= slots.length) break;
+      if (
+        childPosition + 1 < slots.length &&
+        slots[childPosition + 1]!.index < slots[childPosition]!.index
+      )
+        childPosition++;
+      if (slots[childPosition]!.index >= slot.index) break;
+      slots[position] = slots[childPosition]!;
+      position = childPosition;
     }
     slots[position] = slot;
   }
@@ -568,8 +573,8 @@ export class ConnectionWorkQueue {
    */
   run(processConnection: (connection: ClientConnection) => void): boolean {
     this.#sliceEndMs = this.#clock.nowMs() + CLIENT_WORK_SLICE_MS_MAX;
-    const deferred: ClientConnection[] = [];
-    this.#deferred = deferred;
+    const deferredConnections: ClientConnection[] = [];
+    this.#deferred = deferredConnections;
     // Process at least one connection: on an overloaded machine, the time slice may be over before
     // any work is done.
     while (this.#fairQueue.length > 0) {
@@ -578,7 +583,7 @@ export class ConnectionWorkQueue {
       if (!this.hasTime) break;
     }
     this.#deferred = undefined;
-    for (const connection of deferred)
+    for (const connection of deferredConnections)
       this.#fairQueue.push(connection.binding.quotaKey, connection);
     return this.#fairQueue.length > 0;
   }

@@ -206,13 +206,13 @@ export class RequestAdmission {
     const slot = this.#admit(connection, request);
     if (slot === undefined) return;
     const { tree } = this.#deps.state;
-    const existing = tree.findSessionBySecret(request.secretHash);
-    if (existing === undefined)
+    const existingSession = tree.findSessionBySecret(request.secretHash);
+    if (existingSession === undefined)
       return connection.fail(
         slot,
         notApplied('SESSION_EXPIRED', 'session not found on this member'),
       );
-    const { id: session, epoch, timeoutMs, graceMs, lastSeq } = existing;
+    const { id: session, epoch, timeoutMs, graceMs, lastSeq } = existingSession;
     const outcome = { type: 'attached', session, epoch, timeoutMs, graceMs, lastSeq } as const;
     this.#deps.sessions.attached(connection, outcome);
     const { revision } = tree;
@@ -269,8 +269,8 @@ export class RequestAdmission {
    */
   #qualifyWatch(request: WatchStart, root: string): WatchStart {
     if (root === ROOT) return request;
-    const since = this.#deps.state.tree.stat(root)?.createRevision ?? NO_INDEX;
-    const isEarlier = typeof request.start === 'number' && request.start < since;
+    const namespaceCreateRevision = this.#deps.state.tree.stat(root)?.createRevision ?? NO_INDEX;
+    const isEarlier = typeof request.start === 'number' && request.start < namespaceCreateRevision;
     const start = isEarlier ? 'epochChanged' : request.start;
     return { ...request, path: qualifyPath(root, request.path), start };
   }

@@ -97,15 +97,17 @@ export class RoutingIndex {
     const list = this.#lists.get(path);
     this.#lists.delete(path);
     if (this.isUnroutedSince(service, Number.POSITIVE_INFINITY)) return undefined;
-    const current = list ?? this.#decode(path);
-    this.#lists.set(path, current);
+    const instanceList = list ?? this.#decode(path);
+    this.#lists.set(path, instanceList);
     const { settings } = this.#services.get(path)!;
-    return weightsById(getEffectiveInstances({ instances: current.instances, settings }, filter));
+    return weightsById(
+      getEffectiveInstances({ instances: instanceList.instances, settings }, filter),
+    );
   }
 
   #getOrCreateEntry(path: string): RoutingEntry | undefined {
-    const cached = this.#services.get(path);
-    if (cached !== undefined) return cached;
+    const cachedEntry = this.#services.get(path);
+    if (cachedEntry !== undefined) return cachedEntry;
     const node = this.#state.tree.get(path);
     if (node === undefined) return undefined;
     const candidates = decodeInstances(
@@ -134,10 +136,10 @@ export class RoutingIndex {
     const instances = decodeInstances(this.#listInstanceNodes(path));
     let cachedInstanceCount = instances.length;
     for (const list of this.#lists.values()) cachedInstanceCount += list.instances.length;
-    for (const [oldest, list] of this.#lists) {
+    for (const [oldestPath, list] of this.#lists) {
       if (cachedInstanceCount <= CATALOG_CACHE_INSTANCES_MAX) break;
       cachedInstanceCount -= list.instances.length;
-      this.#lists.delete(oldest);
+      this.#lists.delete(oldestPath);
     }
     return new InstanceList(instances);
   }

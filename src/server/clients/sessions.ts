@@ -110,9 +110,9 @@ export class SessionTracker {
     const { tree } = this.#deps.state;
     this.#deps.reports.reconcile((session) => tree.session(session)?.epoch);
     for (const [session, connection] of [...this.#connectionsBySession]) {
-      const view = tree.session(session);
-      if (view?.epoch === connection.binding.epoch) continue;
-      this.#detachConnection(session, view === undefined ? 'expired' : 'moved');
+      const sessionInfo = tree.session(session);
+      if (sessionInfo?.epoch === connection.binding.epoch) continue;
+      this.#detachConnection(session, sessionInfo === undefined ? 'expired' : 'moved');
     }
   }
 
@@ -137,11 +137,11 @@ export class SessionTracker {
    */
   #reportClosed(session: SessionId, epoch: number): void {
     if (!this.#deps.reports.isConfirmed(this.#deps.clock.nowMs())) return;
-    const view = this.#deps.state.tree.session(session);
-    if (view === undefined || view.epoch !== epoch) return;
+    const sessionInfo = this.#deps.state.tree.session(session);
+    if (sessionInfo === undefined || sessionInfo.epoch !== epoch) return;
     // Skip the report if it would have no effect: the session has no grace period to start, and no
     // instances that a later timeout could wrongly keep in the catalog.
-    if (view.graceMs === 0 && view.ephemeralCount === 0) return;
+    if (sessionInfo.graceMs === 0 && sessionInfo.ephemeralCount === 0) return;
     this.#deps.reports.closed(session, epoch);
   }
 }
@@ -230,16 +230,16 @@ export class SessionReporter {
    * `boot` increases with each start of this member and keeps report numbers unique.
    * `getAppliedIndex` returns the current applied index.
    */
-  constructor(boot: number, applied: () => number) {
+  constructor(boot: number, getAppliedIndex: () => number) {
     this.#lastReportNumber = firstMessageNumber(boot);
-    this.#getAppliedIndex = applied;
+    this.#getAppliedIndex = getAppliedIndex;
   }
 
   confirmationAgeMs(nowMs: number): number {
-    const applied = this.#getAppliedIndex();
+    const appliedIndex = this.#getAppliedIndex();
     while (
       this.#unappliedConfirmations[0] !== undefined &&
-      this.#unappliedConfirmations[0].committed <= applied
+      this.#unappliedConfirmations[0].committed <= appliedIndex
     )
       this.#confirmedAtMs = this.#unappliedConfirmations.shift()!.atMs;
     return nowMs - this.#confirmedAtMs;
@@ -260,8 +260,8 @@ export class SessionReporter {
   }
 
   touch(session: SessionId, epoch: number, nowMs: number): void {
-    const previous = this.#touched.get(session);
-    if (previous?.report === 0 && previous.epoch === epoch) return;
+    const previousTouch = this.#touched.get(session);
+    if (previousTouch?.report === 0 && previousTouch.epoch === epoch) return;
     this.#touched.set(session, { epoch, atMs: nowMs, report: 0 });
   }
 
@@ -275,9 +275,9 @@ export class SessionReporter {
     session: SessionId,
     respond: (isAlive: boolean) => void,
   ): void {
-    const existing = this.#unreported.get(connection);
-    if (existing?.session === session) {
-      existing.respond = respond;
+    const existingTouch = this.#unreported.get(connection);
+    if (existingTouch?.session === session) {
+      existingTouch.respond = respond;
       return;
     }
     const pendingTouch = { connection, session, respond, report: 0 };
@@ -319,7 +319,7 @@ export class SessionReporter {
       if (getEpoch(session) !== epoch) this.#closed.delete(session);
     const trackedSessions = new Set([
       ...this.#touched.keys(),
-      ...this.#pendingTouches.map((w) => w.session),
+      ...this.#pendingTouches.map((pendingTouch) => pendingTouch.session),
     ]);
     for (const session of trackedSessions) if (getEpoch(session) === undefined) this.ended(session);
   }
@@ -329,12 +329,12 @@ export class SessionReporter {
    * `TOUCH_AGE_MS_MAX`. The client gets no response and must send another.
    */
   dropExpiredTouches(nowMs: number): void {
-    const expired = new Set<SessionId>();
+    const expiredSessions = new Set<SessionId>();
     for (const [session, touch] of this.#touched)
-      if (touch.atMs < nowMs - TOUCH_AGE_MS_MAX) expired.add(session);
-    if (expired.size === 0) return;
-    for (const session of expired) this.#touched.delete(session);
-    this.#removePendingTouches(expired);
+      if (touch.atMs < nowMs - TOUCH_AGE_MS_MAX) expiredSessions.add(session);
+    if (expiredSessions.size === 0) return;
+    for (const session of expiredSessions) this.#touched.delete(session);
+    this.#removePendingTouches(expiredSessions);
   }
 
   /**
@@ -343,36 +343,43 @@ export class SessionReporter {
    */
   build(nowMs: number): readonly SessionReport[] {
     this.dropExpiredTouches(nowMs);
-    const touched = [...this.#touched].map(([session, { epoch }]) => ({ session, epoch }));
-    const closed = [...this.#closed].map(([session, epoch]) => ({ session, epoch }));
-    const first = this.#lastReportNumber + 1;
-    const parts = splitReport(touched, closed).map((part): SessionReport => {
+    const activeSessions = [...this.#touched].map(([session, { epoch }]) => ({ session, epoch }));
+    const disconnectedSessions = [...this.#closed].map(([session, epoch]) => ({ session, epoch }));
+    const firstPartNumber = this.#lastReportNumber + 1;
+    const parts = splitReport(activeSessions, disconnectedSessions).map((part): SessionReport => {
       return { type: 'sessionReport', number: ++this.#lastReportNumber, ...part };
     });
-    this.#recordSent(first, nowMs);
+    this.#recordSent(firstPartNumber, nowMs);
     return parts;
   }
 
-  #recordSent(first: number, atMs: number): void {
-    const last = this.#lastReportNumber;
+  #recordSent(firstPartNumber: number, atMs: number): void {
+    const lastPartNumber = this.#lastReportNumber;
     const pendingParts = new Set<number>();
-    for (let number = first; number <= last; number++) pendingParts.add(number);
-    this.#sent.push({ first, last, atMs, pendingParts, refused: new Set() });
+    for (let number = firstPartNumber; number <= lastPartNumber; number++) pendingParts.add(number);
+    this.#sent.push({
+      first: firstPartNumber,
+      last: lastPartNumber,
+      atMs,
+      pendingParts,
+      refused: new Set(),
+    });
     while (this.#sent[0]!.atMs < atMs - TOUCH_AGE_MS_MAX) this.#sent.shift();
-    for (const touch of this.#touched.values()) if (touch.report === 0) touch.report = last;
+    for (const touch of this.#touched.values())
+      if (touch.report === 0) touch.report = lastPartNumber;
     for (const pendingTouch of this.#pendingTouches)
-      if (pendingTouch.report === 0) pendingTouch.report = last;
+      if (pendingTouch.report === 0) pendingTouch.report = lastPartNumber;
     this.#unreported.clear();
   }
 
   confirm({ number, committed, refused }: SessionReportReply): void {
-    const sent = this.#sent.find(({ first, last }) => first <= number && number <= last);
-    if (sent === undefined) return;
-    sent.pendingParts.delete(number);
-    for (const session of refused) sent.refused.add(session);
-    if (sent.pendingParts.size > 0) return;
-    this.#recordConfirmation({ atMs: sent.atMs, committed });
-    this.#completeReport(sent);
+    const sentReport = this.#sent.find(({ first, last }) => first <= number && number <= last);
+    if (sentReport === undefined) return;
+    sentReport.pendingParts.delete(number);
+    for (const session of refused) sentReport.refused.add(session);
+    if (sentReport.pendingParts.size > 0) return;
+    this.#recordConfirmation({ atMs: sentReport.atMs, committed });
+    this.#completeReport(sentReport);
   }
 
   /**
@@ -400,11 +407,11 @@ export class SessionReporter {
   }
 
   #removePendingTouches(sessions: ReadonlySet<SessionId>): readonly PendingTouch[] {
-    const removed = this.#pendingTouches.filter(({ session }) => sessions.has(session));
-    for (const { connection } of removed) this.#unreported.delete(connection);
-    if (removed.length > 0)
+    const removedTouches = this.#pendingTouches.filter(({ session }) => sessions.has(session));
+    for (const { connection } of removedTouches) this.#unreported.delete(connection);
+    if (removedTouches.length > 0)
       this.#pendingTouches = this.#pendingTouches.filter(({ session }) => !sessions.has(session));
-    return removed.filter(({ connection }) => !connection.isClosed);
+    return removedTouches.filter(({ connection }) => !connection.isClosed);
   }
 }
 
@@ -415,15 +422,16 @@ type ReportPart = Pick<SessionReport, 'touched' | 'closed'>;
  * one, because the leader's reply to an empty report still shows that it has a quorum.
  */
 function splitReport(
-  touched: readonly SessionEpoch[],
-  closed: readonly SessionEpoch[],
+  activeSessions: readonly SessionEpoch[],
+  disconnectedSessions: readonly SessionEpoch[],
 ): ReportPart[] {
   const size = SESSION_REPORT_ATTACHMENTS_MAX;
   const parts: ReportPart[] = [];
-  for (let offset = 0; offset < touched.length; offset += size)
-    parts.push({ touched: touched.slice(offset, offset + size), closed: [] });
-  for (let offset = 0; offset < closed.length; offset += size)
-    parts.push({ touched: [], closed: closed.slice(offset, offset + size) });
-  if (parts.length === 2 && touched.length + closed.length <= size) return [{ touched, closed }];
-  return parts.length > 0 ? parts : [{ touched, closed }];
+  for (let offset = 0; offset < activeSessions.length; offset += size)
+    parts.push({ touched: activeSessions.slice(offset, offset + size), closed: [] });
+  for (let offset = 0; offset < disconnectedSessions.length; offset += size)
+    parts.push({ touched: [], closed: disconnectedSessions.slice(offset, offset + size) });
+  if (parts.length === 2 && activeSessions.length + disconnectedSessions.length <= size)
+    return [{ touched: activeSessions, closed: disconnectedSessions }];
+  return parts.length > 0 ? parts : [{ touched: activeSessions, closed: disconnectedSessions }];
 }

@@ -43,21 +43,21 @@ export function listSubscribers(
   nowMs: number,
 ): CallersPage {
   const watchers = service === '' ? undefined : watches.watchersOf(service);
-  const matching = [...connections].filter(
+  const matchingConnections = [...connections].filter(
     (connection) =>
       connection.binding.root === ROOT &&
       (watchers?.has(connection) ?? connection.instanceWatchCount > 0),
   );
-  const behind = matching
+  const laggingConnections = matchingConnections
     .filter((connection) => getSubscriberState(connection) === 'behind')
     .sort((a, b) => getLagMs(b, nowMs) - getLagMs(a, nowMs));
   const withState = (callerState: CallerState) =>
-    matching.filter((connection) => getSubscriberState(connection) === callerState);
-  const worstFirst = [...withState('stale'), ...behind, ...withState('current')];
+    matchingConnections.filter((connection) => getSubscriberState(connection) === callerState);
+  const worstFirst = [...withState('stale'), ...laggingConnections, ...withState('current')];
   const callers = worstFirst
     .slice(0, limit)
     .map((connection) => toSubscriberInfo(connection, state, nowMs));
-  return { counts: countSubscribers(matching, nowMs), callers };
+  return { counts: countSubscribers(matchingConnections, nowMs), callers };
 }
 
 function getSubscriberState({ isStale, behindSinceMs }: ClientConnection): CallerState {
@@ -71,11 +71,11 @@ function getLagMs({ behindSinceMs = Number.POSITIVE_INFINITY }: ClientConnection
 
 function listWatchedServices({ watches }: ClientConnection): ReadonlySet<string> {
   const services = new Set<string>();
-  let scanned = 0;
+  let scannedCount = 0;
   for (const { channel } of watches.values()) {
     const service = getWatchedService(channel);
     if (service !== undefined) services.add(service);
-    if (++scanned >= SCANNED_WATCHES_MAX) break;
+    if (++scannedCount >= SCANNED_WATCHES_MAX) break;
   }
   return services;
 }

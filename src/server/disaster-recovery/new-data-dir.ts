@@ -50,30 +50,30 @@ export interface NewDataDirOptions {
  * it.
  */
 export async function withNewDataDir<T>(
-  out: string,
+  outputDir: string,
   options: NewDataDirOptions,
   work: (dataDir: NewDataDir) => Promise<T>,
 ): Promise<T> {
-  await validateOutputDir(out, options);
-  const isNew = !existsSync(out);
-  await makeDirectory(out, PRIVATE_DIR_MODE);
-  const hadLock = existsSync(join(out, 'lock'));
-  const lock = await lockDirectory(out);
+  await validateOutputDir(outputDir, options);
+  const isNew = !existsSync(outputDir);
+  await makeDirectory(outputDir, PRIVATE_DIR_MODE);
+  const hadLock = existsSync(join(outputDir, 'lock'));
+  const lock = await lockDirectory(outputDir);
   let isCommitted = false;
   try {
-    await recoverInterruptedSwap(out);
-    const scratchDir = await mkdtemp(join(out, SCRATCH_PREFIX));
+    await recoverInterruptedSwap(outputDir);
+    const scratchDir = await mkdtemp(join(outputDir, SCRATCH_PREFIX));
     const commit: NewDataDir['commit'] = async (stagedDir, nowMs, ownerSource) => {
-      const owner = (await isOwnedByRoot(out)) ? ownerSource : out;
+      const owner = (await isOwnedByRoot(outputDir)) ? ownerSource : outputDir;
       if (owner !== undefined) {
         await copyOwnership(owner, stagedDir);
-        await copyOwnership(owner, join(out, 'lock'));
-        await copyOwnership(owner, out, { isAlone: true });
+        await copyOwnership(owner, join(outputDir, 'lock'));
+        await copyOwnership(owner, outputDir, { isAlone: true });
       }
       const stamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-      const oldDataDir = await replaceData(out, stagedDir, stamp);
+      const oldDataDir = await replaceData(outputDir, stagedDir, stamp);
       isCommitted = true;
-      await syncDirectory(dirname(out));
+      await syncDirectory(dirname(outputDir));
       return oldDataDir;
     };
     return await work({ scratchDir, commit }).finally(() =>
@@ -81,35 +81,35 @@ export async function withNewDataDir<T>(
     );
   } finally {
     await lock.release();
-    if (!isCommitted && isNew) await rm(out, { recursive: true });
+    if (!isCommitted && isNew) await rm(outputDir, { recursive: true });
     // Remove the lock that we created: if root owns it, the member could not start.
-    else if (!isCommitted && !hadLock) await rm(join(out, 'lock'), { recursive: true });
+    else if (!isCommitted && !hadLock) await rm(join(outputDir, 'lock'), { recursive: true });
   }
 }
 
 async function validateOutputDir(
-  out: string,
+  outputDir: string,
   { protectedDirs = [], existingDataHint }: NewDataDirOptions,
 ): Promise<void> {
   const fail = (text: string, hint = 'specify a new directory'): never => {
-    throw new RollcallError('INVALID_ARGUMENT', `${out} ${text}: ${hint}`);
+    throw new RollcallError('INVALID_ARGUMENT', `${outputDir} ${text}: ${hint}`);
   };
-  if (existsSync(out)) {
-    if (!statSync(out).isDirectory()) fail('is a file');
-    await lockAndFinishSwap(out);
-    const identity = await readDataDirIdentity(out);
+  if (existsSync(outputDir)) {
+    if (!statSync(outputDir).isDirectory()) fail('is a file');
+    await lockAndFinishSwap(outputDir);
+    const identity = await readDataDirIdentity(outputDir);
     if (identity !== undefined && existingDataHint !== undefined)
       fail(`contains the data of ${identity.name ?? 'a member'}`, existingDataHint);
-    const isEmpty = (await readdir(out)).every(isIgnorableEntry);
+    const isEmpty = (await readdir(outputDir)).every(isIgnorableEntry);
     if (identity === undefined && !isEmpty) fail('is not empty');
   }
   // If the path does not exist yet, resolve symlinks through its nearest existing ancestor.
-  let existingAncestor = resolve(out);
+  let existingAncestor = resolve(outputDir);
   while (!existsSync(existingAncestor)) existingAncestor = dirname(existingAncestor);
   const realAncestor = await realpath(existingAncestor);
   for (const dir of protectedDirs.filter((candidate) => existsSync(candidate))) {
     const protectedPath = await realpath(dir);
-    const isSameDir = existingAncestor === resolve(out) && realAncestor === protectedPath;
+    const isSameDir = existingAncestor === resolve(outputDir) && realAncestor === protectedPath;
     if (!isSameDir && `${realAncestor}${sep}`.startsWith(`${protectedPath}${sep}`))
       fail(`is inside ${dir}, which must not be modified`);
   }

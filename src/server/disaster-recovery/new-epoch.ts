@@ -88,8 +88,8 @@ export function createNewSelf(
   { voters, learners }: Configuration,
   wasSelf: (member: ConfiguredMember) => boolean,
 ): ConfiguredMember {
-  const previous = [...voters, ...learners].find(wasSelf);
-  const peerAddress = previous?.peerAddress ?? '127.0.0.1:8656';
+  const previousSelf = [...voters, ...learners].find(wasSelf);
+  const peerAddress = previousSelf?.peerAddress ?? '127.0.0.1:8656';
   return { id: generateMemberId(createCryptoRandom()), name, peerAddress };
 }
 
@@ -102,10 +102,10 @@ export function toSingleMemberConfiguration(
   self: ConfiguredMember,
   change: MembershipChange | undefined,
 ): Configuration {
-  const { change: _, barred: previouslyBarred, ...preserved } = configuration;
+  const { change: _, barred: previouslyBarred, ...unchangedFields } = configuration;
   const barred = previouslyBarred?.filter((name) => name !== self.name) ?? [];
   return {
-    ...preserved,
+    ...unchangedFields,
     voters: [self],
     learners: [],
     ...(barred.length > 0 && { barred }),
@@ -122,9 +122,13 @@ export async function saveChanges(
   tree: Tree,
   meta: Pick<CheckpointMeta, 'snapshot' | 'time' | 'digest'>,
 ): Promise<void> {
-  const dirty = tree.takeDirty();
+  const unsavedChanges = tree.takeDirty();
   const changes = (function* () {
-    for (let slice = dirty.next(SLICE_ROWS); slice; slice = dirty.next(SLICE_ROWS))
+    for (
+      let slice = unsavedChanges.next(SLICE_ROWS);
+      slice;
+      slice = unsavedChanges.next(SLICE_ROWS)
+    )
       yield {
         puts: slice.puts.map(({ key, value }) => [key, value] as const),
         deletes: slice.deletes,

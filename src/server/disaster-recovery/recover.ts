@@ -92,31 +92,45 @@ async function recover(
   const { isDryRun, actor, clock } = options;
   const unreadable = await openSurvivors(options, scratchDir, survivors);
   const summaries = survivors.map(({ summary }) => summary);
-  const [best, state] = await replayFurthest(survivors, unreadable);
+  const [selectedSurvivor, state] = await replayFurthest(survivors, unreadable);
   // Put the most advanced log last, so that its voter addresses take precedence.
   const inForce = rankByLogProgress(summaries)
     .reverse()
-    .flatMap((holding) => holding.inForce);
-  const responding = await ensureClusterDown({ ...best.summary, inForce }, options);
+    .flatMap((dirSummary) => dirSummary.inForce);
+  const responding = await ensureClusterDown({ ...selectedSurvivor.summary, inForce }, options);
   if (!isDryRun) ensureNoLiveVoters(responding);
   const nowMs = clock.wallMs();
   const highestIndex = Math.max(...summaries.map(({ last }) => last.index));
   const index = firstIndexAfter(highestIndex, nowMs);
-  const { clusterId } = best.summary.clusterEpoch;
+  const { clusterId } = selectedSurvivor.summary.clusterEpoch;
   const clusterEpoch = {
     clusterId,
     generation: nextGeneration(summaries),
     nonce: generateEpochNonce(),
   };
-  const recovery = { summaries, unreadable, selected: best.summary, responding, clusterEpoch };
+  const recovery = {
+    summaries,
+    unreadable,
+    selected: selectedSurvivor.summary,
+    responding,
+    clusterEpoch,
+  };
   if (isDryRun) return recovery;
   const stagedDir = join(scratchDir, 'staged');
-  await writeRecoveredDataDir(stagedDir, best, state, { clusterEpoch, index, actor, nowMs });
-  return { ...recovery, before: await commit(stagedDir, nowMs, best.summary.directory) };
+  await writeRecoveredDataDir(stagedDir, selectedSurvivor, state, {
+    clusterEpoch,
+    index,
+    actor,
+    nowMs,
+  });
+  return {
+    ...recovery,
+    before: await commit(stagedDir, nowMs, selectedSurvivor.summary.directory),
+  };
 }
 
-function isSameDirectory(first: string, other: string): boolean {
-  return existsSync(first) && existsSync(other) && realpathSync(first) === realpathSync(other);
+function isSameDirectory(pathA: string, pathB: string): boolean {
+  return existsSync(pathA) && existsSync(pathB) && realpathSync(pathA) === realpathSync(pathB);
 }
 
 /**
@@ -175,10 +189,10 @@ async function replayFurthest(
  * Throws if a voter is still running. It would stop permanently on learning of the new epoch, and
  * data that only it has would be lost needlessly.
  */
-function ensureNoLiveVoters([first]: readonly ConfiguredMember[]): void {
-  if (first === undefined) return;
+function ensureNoLiveVoters([liveVoter]: readonly ConfiguredMember[]): void {
+  if (liveVoter === undefined) return;
   throw new RollcallError(
     'QUORUM_AT_RISK',
-    `${first.name} is still running: stop it and specify its data directory too, because it may have newer data`,
+    `${liveVoter.name} is still running: stop it and specify its data directory too, because it may have newer data`,
   );
 }

@@ -83,13 +83,17 @@ export function restoreBackup(options: RestoreOptions) {
       );
       const nextIndex = asIndex(index + 1);
       tree.reconfigure(singleMemberConfig, { ...context, revision: nextIndex });
-      const next = { index: nextIndex, term: snapshot.term, configuration: singleMemberConfig };
+      const newSnapshot = {
+        index: nextIndex,
+        term: snapshot.term,
+        configuration: singleMemberConfig,
+      };
       const digest = replaceDigestPart(head.meta.digest, {
         before: digestBefore,
         after: tree.digest(),
       });
-      await saveChanges(store, tree, { snapshot: next, time: context.time, digest });
-      return next;
+      await saveChanges(store, tree, { snapshot: newSnapshot, time: context.time, digest });
+      return newSnapshot;
     });
     /** The path to which the previous content of the data directory was moved, if there was any. */
     const before = await commit(stagedDir, nowMs);
@@ -164,11 +168,11 @@ export class RestoreAffectedRows {
    * form a valid state.
    */
   load(revision: Revision): Tree {
-    const loading = new LoadingTree(revision, {});
-    loading.add(this.#collected.sort(([a], [b]) => Buffer.compare(a, b)));
-    if (loading.finish() === '' || loading.tree === undefined)
+    const treeLoader = new LoadingTree(revision, {});
+    treeLoader.add(this.#collected.sort(([a], [b]) => Buffer.compare(a, b)));
+    if (treeLoader.finish() === '' || treeLoader.tree === undefined)
       throw new RollcallError('CORRUPT', 'the rows in the backup do not form a valid state');
-    return loading.tree;
+    return treeLoader.tree;
   }
 
   #inspect(row: CheckpointRow): void {

@@ -169,15 +169,15 @@ export function rankByLogProgress(summaries: readonly DataDirSummary[]): DataDir
       `these data directories belong to different clusters: ${summaries.map(describeDataDir).join(', ')}`,
     );
   const generation = Math.max(...summaries.map(({ clusterEpoch }) => clusterEpoch.generation));
-  const latestEpoch = summaries.filter(
+  const latestEpochSummaries = summaries.filter(
     ({ clusterEpoch }) => clusterEpoch.generation === generation,
   );
-  if (new Set(latestEpoch.map(({ clusterEpoch }) => clusterEpoch.nonce)).size > 1)
+  if (new Set(latestEpochSummaries.map(({ clusterEpoch }) => clusterEpoch.nonce)).size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
-      `the cluster was recovered twice, and these data directories come from both recoveries: ${latestEpoch.map(describeDataDir).join(', ')}`,
+      `the cluster was recovered twice, and these data directories come from both recoveries: ${latestEpochSummaries.map(describeDataDir).join(', ')}`,
     );
-  return latestEpoch
+  return latestEpochSummaries
     .filter(({ last }) => last.index > 0)
     .sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
 }
@@ -191,8 +191,8 @@ function describeDataDir({ directory, clusterEpoch }: DataDirSummary): string {
  * never go backwards. `highestIndex` is the highest known index.
  */
 export function firstIndexAfter(highestIndex: number, nowMs: number): Index {
-  const first = Math.floor(nowMs / 1_000) * INDEXES_PER_SECOND;
-  if (first > highestIndex) return asIndex(first);
+  const clockDerivedIndex = Math.floor(nowMs / 1_000) * INDEXES_PER_SECOND;
+  if (clockDerivedIndex > highestIndex) return asIndex(clockDerivedIndex);
   const earliestValidTime = new Date(
     Math.ceil((highestIndex + 1) / INDEXES_PER_SECOND) * 1_000,
   ).toISOString();

@@ -91,8 +91,8 @@ export class DiskHealth {
 
   /** How long the oldest write in flight has been waiting. */
   get waitingMs(): number {
-    const oldest = this.#writes[0];
-    return oldest === undefined ? 0 : this.#nowMs - oldest.startedAtMs;
+    const oldestWrite = this.#writes[0];
+    return oldestWrite === undefined ? 0 : this.#nowMs - oldestWrite.startedAtMs;
   }
 
   onWriteStarted(isProbe = false): void {

@@ -59,15 +59,16 @@ export class RecentEvents {
     this.backfillDepartures();
   }
 
-  onApplied({ applied: onApplied, events, departures }: ApplyResult, time: number): void {
-    if (onApplied === undefined) return;
-    this.#seenRevision = onApplied.revision;
+  onApplied({ applied: appliedEntry, events, departures }: ApplyResult, time: number): void {
+    if (appliedEntry === undefined) return;
+    this.#seenRevision = appliedEntry.revision;
     for (const event of events) {
       if (isSuspectListed(event)) this.#add('suspect', this.#toJoinChange(event, time));
       else if (isJoin(event) || isReclaim(event))
         this.#add('joined', this.#toJoinChange(event, time));
     }
-    if (departures !== undefined) for (const leaving of departures) this.#recordDeparture(leaving);
+    if (departures !== undefined)
+      for (const departure of departures) this.#recordDeparture(departure);
   }
 
   /**
@@ -77,8 +78,10 @@ export class RecentEvents {
    */
   backfillDepartures(): void {
     const { tree } = this.#state;
-    const missed = [...tree.departuresSince(this.#seenRevision)].slice(-REPLAYED_DEPARTURES_MAX);
-    for (const record of missed) {
+    const missedDepartures = [...tree.departuresSince(this.#seenRevision)].slice(
+      -REPLAYED_DEPARTURES_MAX,
+    );
+    for (const record of missedDepartures) {
       const { service, id, time, revision, reason } = record.details;
       if (extractNamespaceRoot(service) !== ROOT) continue;
       const getAttributes = (): InstanceAttributes => {
@@ -100,9 +103,11 @@ export class RecentEvents {
    * milliseconds since the Unix epoch.
    */
   recordLeader(leader: string, term: number, now: number): void {
-    const last = this.#leaders.at(this.#leaders.length - 1);
-    if (last?.leader === leader && (last.term === term || leader === '')) return;
-    const leaderlessMs = last?.leader === '' ? Math.max(0, now - last.time) : 0;
+    const lastLeaderEvent = this.#leaders.at(this.#leaders.length - 1);
+    if (lastLeaderEvent?.leader === leader && (lastLeaderEvent.term === term || leader === ''))
+      return;
+    const leaderlessMs =
+      lastLeaderEvent?.leader === '' ? Math.max(0, now - lastLeaderEvent.time) : 0;
     this.#leaders.push({ type: 'leader', time: now, term, leader, leaderlessMs });
     if (this.#leaders.length > LEADER_EVENTS_MAX) this.#leaders.shift();
   }
@@ -168,15 +173,21 @@ export class RecentEvents {
   }
 
   #add(type: BulkChangeKind, change: InstanceChange, isPartial = false): void {
-    const latest = this.#latest.get(type);
-    const extendsLatest = latest?.accepts(change) === true;
-    if (extendsLatest) latest.add(change);
-    const bulkChange = extendsLatest ? latest : this.#startBulkChange(type, change, isPartial);
+    const latestBulkChange = this.#latest.get(type);
+    const extendsLatest = latestBulkChange?.accepts(change) === true;
+    if (extendsLatest) latestBulkChange.add(change);
+    const bulkChange = extendsLatest
+      ? latestBulkChange
+      : this.#startBulkChange(type, change, isPartial);
     if (type !== 'joined') this.#departureIndex.add(change.name, bulkChange.number);
   }
 
-  #startBulkChange(type: BulkChangeKind, first: InstanceChange, isPartial: boolean): BulkChange {
-    const bulkChange = new BulkChange(this.#nextBulkChangeNumber++, type, first, isPartial);
+  #startBulkChange(
+    type: BulkChangeKind,
+    firstChange: InstanceChange,
+    isPartial: boolean,
+  ): BulkChange {
+    const bulkChange = new BulkChange(this.#nextBulkChangeNumber++, type, firstChange, isPartial);
     this.#latest.set(type, bulkChange);
     this.#bulkChanges.push(bulkChange);
     if (this.#bulkChanges.length > BULK_CHANGE_EVENTS_MAX) this.#bulkChanges.shift();
@@ -353,11 +364,16 @@ class BulkChange {
   readonly #attributeCounts = new Map<AttributeName, Map<string, number>>();
   #event: BulkChangeEvent | undefined;
 
-  constructor(number: number, type: BulkChangeKind, first: InstanceChange, isPartial: boolean) {
+  constructor(
+    number: number,
+    type: BulkChangeKind,
+    firstChange: InstanceChange,
+    isPartial: boolean,
+  ) {
     this.number = number;
-    const { time, revision } = first;
+    const { time, revision } = firstChange;
     this.#stats = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
-    this.add(first);
+    this.add(firstChange);
   }
 
   accepts({ time }: InstanceChange): boolean {
@@ -386,11 +402,15 @@ class BulkChange {
 
   /** The aggregated event, cached until another instance is added. */
   get event(): BulkChangeEvent {
-    const shares = () =>
+    const getCommonAttributes = () =>
       [...this.#attributeCounts].flatMap(([attribute, counts]) =>
         mostCommonValues(attribute, counts),
       );
-    this.#event ??= { ...this.#stats, names: [...this.#names], commonAttributes: shares() };
+    this.#event ??= {
+      ...this.#stats,
+      names: [...this.#names],
+      commonAttributes: getCommonAttributes(),
+    };
     return this.#event;
   }
 

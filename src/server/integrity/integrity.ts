@@ -220,8 +220,10 @@ export class DigestComparison {
 
   /** This member's latest digest, which it broadcasts periodically. */
   get latest(): { readonly revision: Revision; readonly digest: string } | undefined {
-    const last = [...(this.#digests.get(this.#deps.self) ?? [])].at(-1);
-    return last === undefined ? undefined : { revision: last[0], digest: last[1] };
+    const latestEntry = [...(this.#digests.get(this.#deps.self) ?? [])].at(-1);
+    return latestEntry === undefined
+      ? undefined
+      : { revision: latestEntry[0], digest: latestEntry[1] };
   }
 
   record(member: MemberId, revision: Revision, digest: string): void {
@@ -250,11 +252,11 @@ export class DigestComparison {
     for (const [revision, localDigest] of this.#digests.get(this.#deps.self) ?? []) {
       if (revision <= this.#agreedRevision) continue;
       const digests = this.#digestsAt(revision);
-      const majority = this.#findMajorityDigest(digests);
-      if (majority === undefined) this.#recordDisagreement({ revision, digests }, nowMs);
-      else if (majority !== localDigest) {
+      const majorityDigest = this.#findMajorityDigest(digests);
+      if (majorityDigest === undefined) this.#recordDisagreement({ revision, digests }, nowMs);
+      else if (majorityDigest !== localDigest) {
         this.mismatches++;
-        return { revision, local: localDigest, majority };
+        return { revision, local: localDigest, majority: majorityDigest };
       } else this.#recordAgreement(revision, digests);
     }
     return undefined;
@@ -481,10 +483,10 @@ export class DigestMarkerScheduler {
   }
 
   #isDue({ revision, nowMs, isDiverged }: Parameters<DigestMarkerScheduler['tick']>[0]): boolean {
-    const changes = revision - this.#lastMarkerRevision;
+    const revisionsSinceMarker = revision - this.#lastMarkerRevision;
     const ageMs = nowMs - this.#lastMarkerAtMs;
-    if (changes >= DIGEST_INTERVAL_REVISIONS) return true;
-    if ((changes > 0 || isDiverged) && ageMs >= DIGEST_INTERVAL_MS) return true;
+    if (revisionsSinceMarker >= DIGEST_INTERVAL_REVISIONS) return true;
+    if ((revisionsSinceMarker > 0 || isDiverged) && ageMs >= DIGEST_INTERVAL_MS) return true;
     return this.#isRequested && ageMs >= DIGEST_MIN_INTERVAL_MS;
   }
 

@@ -136,12 +136,12 @@ export class SessionExpiryWheel {
    * disconnected, a mass disconnect is assumed and grace periods are suspended.
    */
   startAll(sessions: Iterable<TimedSession>): void {
-    let detached = 0;
+    let detachedCount = 0;
     for (const session of sessions) {
       this.start(session);
-      if (session.detached && session.graceMs > 0) detached++;
+      if (session.detached && session.graceMs > 0) detachedCount++;
     }
-    if (this.#isMassDisconnect(detached)) this.#suspendGraces();
+    if (this.#isMassDisconnect(detachedCount)) this.#suspendGraces();
   }
 
   /**
@@ -231,8 +231,8 @@ export class SessionExpiryWheel {
    */
   findDue(limit: number): DueSession[] {
     const dueSessions: DueSession[] = [];
-    const current = Math.floor(this.#now / this.#tickMs);
-    for (; this.#nextSlot <= current; this.#nextSlot++) {
+    const currentSlot = Math.floor(this.#now / this.#tickMs);
+    for (; this.#nextSlot <= currentSlot; this.#nextSlot++) {
       const slot = this.#wheel.get(this.#nextSlot);
       if (slot !== undefined && !this.#drainSlot(slot, limit, dueSessions)) break;
       this.#wheel.delete(this.#nextSlot);
@@ -286,16 +286,16 @@ export class SessionExpiryWheel {
 
   #schedule(session: SessionId, timer: ExpiryTimer): void {
     this.#wheel.get(timer.slot)?.delete(session);
-    const due = Math.min(timer.deadline, timer.graceDeadline);
-    timer.slot = Math.max(Math.ceil(due / this.#tickMs), this.#nextSlot);
+    const earliestDeadline = Math.min(timer.deadline, timer.graceDeadline);
+    timer.slot = Math.max(Math.ceil(earliestDeadline / this.#tickMs), this.#nextSlot);
     this.#getOrCreateSlot(timer.slot).add(session);
   }
 
-  #getOrCreateSlot(number: number): Set<SessionId> {
-    const existing = this.#wheel.get(number);
-    if (existing !== undefined) return existing;
+  #getOrCreateSlot(slotNumber: number): Set<SessionId> {
+    const existingSlot = this.#wheel.get(slotNumber);
+    if (existingSlot !== undefined) return existingSlot;
     const slot = new Set<SessionId>();
-    this.#wheel.set(number, slot);
+    this.#wheel.set(slotNumber, slot);
     return slot;
   }
 
@@ -305,8 +305,8 @@ export class SessionExpiryWheel {
    */
   #countDrop(): void {
     this.#drops.push(this.#now);
-    const since = this.#now - this.#longestGraceMs;
-    while (this.#drops.length > 0 && this.#drops[0]! < since) this.#drops.shift();
+    const windowStart = this.#now - this.#longestGraceMs;
+    while (this.#drops.length > 0 && this.#drops[0]! < windowStart) this.#drops.shift();
     if (this.#isMassDisconnect(this.#drops.length)) this.#suspendGraces();
   }
 
@@ -319,7 +319,7 @@ export class SessionExpiryWheel {
     this.#closed.add(session);
     const closed = this.#closedWithoutGrace.add(session);
     if (!this.#isMassDisconnect(closed.size, this.count - this.#graceSessions)) return;
-    for (const other of closed) this.#closed.delete(other);
+    for (const closedSession of closed) this.#closed.delete(closedSession);
     closed.clear();
     this.#massCloseUntil = this.#now + timeoutMs;
   }
@@ -411,7 +411,9 @@ export class Reaper {
       this.#currentScan = new Map();
     }
     const stampMs = this.#deps.stampMs();
-    this.#scanOverrides(this.#now, (timed) => this.#checkOverride(timed, stampMs));
+    this.#scanOverrides(this.#now, (expiringOverride) =>
+      this.#checkOverride(expiringOverride, stampMs),
+    );
   }
 
   /**
@@ -432,8 +434,8 @@ export class Reaper {
    * up.
    */
   #checkNode(node: Reapable): boolean {
-    const existing = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
-    const timer = isUnchangedSince(existing, node) ? existing : this.#start(node);
+    const existingTimer = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
+    const timer = isUnchangedSince(existingTimer, node) ? existingTimer : this.#start(node);
     this.#currentScan.set(node.path, timer);
     if (timer.isProposed || timer.deadline > this.#now) return true;
     timer.isProposed = true;
@@ -461,11 +463,14 @@ export class Reaper {
   }
 }
 
-function isUnchangedSince(existing: IdleTimer | undefined, node: Reapable): existing is IdleTimer {
+function isUnchangedSince(
+  existingTimer: IdleTimer | undefined,
+  node: Reapable,
+): existingTimer is IdleTimer {
   return (
-    existing?.createRevision === node.createRevision &&
-    existing.modifyRevision === node.modifyRevision &&
-    existing.childrenRevision === node.childrenRevision
+    existingTimer?.createRevision === node.createRevision &&
+    existingTimer.modifyRevision === node.modifyRevision &&
+    existingTimer.childrenRevision === node.childrenRevision
   );
 }
 
@@ -512,12 +517,12 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
     }
     let remainingBudget = EXPIRIES_PER_TICK_MAX;
     for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0; i++) {
-      const next = iterator?.next();
-      if (next?.done !== false) {
+      const nextReview = iterator?.next();
+      if (nextReview?.done !== false) {
         iterator = undefined;
         return;
       }
-      const { session, hasRevocations } = next.value;
+      const { session, hasRevocations } = nextReview.value;
       if (!hasRevocations) continue;
       propose({ kind: 'reviewSession', session });
       remainingBudget--;

@@ -208,8 +208,8 @@ export class LeaderDuties {
   }
 
   sessionStarted(session: SessionId): void {
-    const view = this.#isOpen ? this.#deps.state.tree.session(session) : undefined;
-    if (view !== undefined) this.#sessionTimers.start(this.#toTimedSession(view));
+    const sessionInfo = this.#isOpen ? this.#deps.state.tree.session(session) : undefined;
+    if (sessionInfo !== undefined) this.#sessionTimers.start(this.#toTimedSession(sessionInfo));
   }
 
   sessionDetached(session: SessionId, epoch: number): void {
@@ -266,7 +266,8 @@ export class LeaderDuties {
   }
 
   *#timedSessions(): Iterable<TimedSession> {
-    for (const view of this.#deps.state.tree.sessions()) yield this.#toTimedSession(view);
+    for (const sessionInfo of this.#deps.state.tree.sessions())
+      yield this.#toTimedSession(sessionInfo);
   }
 
   /**
@@ -274,10 +275,10 @@ export class LeaderDuties {
    * keeps instances listed) keeps its remaining timeout across leader changes, but gets at least a
    * minute so that the instances can re-register.
    */
-  #toTimedSession(view: SessionInfo): TimedSession {
-    if (!view.isPlaceholder) return view;
-    const remainingMs = view.openedTime + view.timeoutMs - this.#deps.log.stampMs();
-    return { ...view, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
+  #toTimedSession(sessionInfo: SessionInfo): TimedSession {
+    if (!sessionInfo.isPlaceholder) return sessionInfo;
+    const remainingMs = sessionInfo.openedTime + sessionInfo.timeoutMs - this.#deps.log.stampMs();
+    return { ...sessionInfo, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
   }
 
   #expire(due: readonly DueSession[]): void {
@@ -293,11 +294,11 @@ export class LeaderDuties {
         .map(({ session }) => session)
         .filter((id) => !tree.session(id)!.isPlaceholder && this.#sessionTimers.isSilent(id)),
     );
-    const listed = this.#suspects.selectListed([...timedOut]);
+    const listedSessions = this.#suspects.selectListed([...timedOut]);
     for (const { session, epoch, cause } of expiring) {
       const { lastRevision } = tree.session(session)!;
-      const ifTimedOut = listed.has(session) ? 'listed' : 'unlisted';
-      const suspects = timedOut.has(session) ? ifTimedOut : 'none';
+      const suspectListing = listedSessions.has(session) ? 'listed' : 'unlisted';
+      const suspects = timedOut.has(session) ? suspectListing : 'none';
       const target = { session, epoch, lastRevision, term: log.term };
       this.propose({ kind: 'expireSession', ...target, cause, suspects });
     }
@@ -305,12 +306,23 @@ export class LeaderDuties {
 
   #expireEmptyPlaceholders(): void {
     const { state, log } = this.#deps;
-    const empty = [...state.tree.placeholderSessions()].filter(({ paths }) => paths.length === 0);
-    if (empty.length === 0) return;
+    const emptyPlaceholders = [...state.tree.placeholderSessions()].filter(
+      ({ paths }) => paths.length === 0,
+    );
+    if (emptyPlaceholders.length === 0) return;
     this.#whenConfirmed(() => {
-      for (const { session, epoch, lastRevision } of empty.slice(0, PLACEHOLDER_EXPIRIES_MAX)) {
-        const end = { session, epoch, lastRevision, term: log.term, cause: 'expiry' } as const;
-        this.propose({ kind: 'expireSession', ...end, suspects: 'none' });
+      for (const { session, epoch, lastRevision } of emptyPlaceholders.slice(
+        0,
+        PLACEHOLDER_EXPIRIES_MAX,
+      )) {
+        const expiryFields = {
+          session,
+          epoch,
+          lastRevision,
+          term: log.term,
+          cause: 'expiry',
+        } as const;
+        this.propose({ kind: 'expireSession', ...expiryFields, suspects: 'none' });
       }
     });
   }
@@ -515,10 +527,11 @@ export class MonotonicTimestamps {
     const nowMs = this.#clock.nowMs();
     const elapsedMs = nowMs - this.#lastCallAtMs;
     this.#lastCallAtMs = nowMs;
-    const applied = this.#applied();
+    const lastAppliedTimestamp = this.#applied();
     // If another leader has written a later timestamp, the time elapsed since then is unknown, so
     // add nothing.
-    const lowerBound = applied > this.#last ? applied : this.#last + SLEW_RATE * elapsedMs;
+    const lowerBound =
+      lastAppliedTimestamp > this.#last ? lastAppliedTimestamp : this.#last + SLEW_RATE * elapsedMs;
     this.#last = Math.max(this.#clock.wallMs(), lowerBound);
     return Math.floor(this.#last);
   }

@@ -159,20 +159,23 @@ export class SuspectMonitor {
    */
   selectListed(sessions: readonly SessionId[]): ReadonlySet<SessionId> {
     const { members } = this.#deps.state.tree;
-    const owned = sessions.flatMap((session) =>
+    const ownedInstances = sessions.flatMap((session) =>
       [...members.pathsOwnedBy(session)].map((path) => ({ session, path })),
     );
-    const listed = new Set<SessionId>();
-    for (const [path, expiring] of groupBy(owned, (instance) => parentPath(instance.path)!)) {
+    const listedSessions = new Set<SessionId>();
+    for (const [path, expiring] of groupBy(
+      ownedInstances,
+      (instance) => parentPath(instance.path)!,
+    )) {
       const served = this.#servedIfSilentExpire(path);
       for (const instance of expiring) {
         this.#cutOff.delete(instance.path);
         if (!served.has(instance.path)) continue;
-        listed.add(instance.session);
+        listedSessions.add(instance.session);
         this.#cutOff.set(instance.path, this.#deps.sessions.now);
       }
     }
-    return listed;
+    return listedSessions;
   }
 
   /** Marks the services affected by the applied events for re-evaluation on the next tick. */
@@ -216,8 +219,9 @@ export class SuspectMonitor {
    */
   #servedIfSilentExpire(path: string): ReadonlySet<string> {
     const { now } = this.#deps.sessions;
-    const recent = this.#predictions.get(path);
-    if (recent !== undefined && recent.until > now) return recent.served;
+    const cachedPrediction = this.#predictions.get(path);
+    if (cachedPrediction !== undefined && cachedPrediction.until > now)
+      return cachedPrediction.served;
     const readsBefore = this.#reads;
     const service = this.#readService(path);
     if (service.suspectTimeoutMs === 0) return new Set();
@@ -329,7 +333,7 @@ export class SuspectMonitor {
     selected: ReadonlySet<string>,
   ): void {
     const { sessions } = this.#deps;
-    const holding: [string, SuspectTimer][] = [];
+    const heldTimers: [string, SuspectTimer][] = [];
     let servedOnceExpired: ReadonlySet<string> | undefined;
     for (const [path, timer] of timers) {
       if (timer.hold === undefined) continue;
@@ -342,26 +346,29 @@ export class SuspectMonitor {
         shouldRelease = reason !== 'cut' || !servedOnceExpired!.has(path);
       }
       if (shouldRelease) timer.hold = undefined;
-      else holding.push([path, timer]);
+      else heldTimers.push([path, timer]);
     }
-    const held = groupBy(holding, ([, { hold }]) => hold!.reason);
-    const cut = held.get('cut') ?? [];
-    if (cut.length > 0 && service.split !== undefined) {
+    const heldTimersByReason = groupBy(heldTimers, ([, { hold }]) => hold!.reason);
+    const partitionHolds = heldTimersByReason.get('cut') ?? [];
+    if (partitionHolds.length > 0 && service.split !== undefined) {
       const { servedForService } = this.#predictServed(service, this.#isSilent);
       const servedForEmptySide = this.#predictServed(
         { ...service, minimumHealthy: 0 },
         () => false,
       ).servedForAnySide;
-      for (const [path, timer] of cut)
+      for (const [path, timer] of partitionHolds)
         if (servedForEmptySide.has(path) && !servedForService.has(path)) timer.hold = undefined;
     }
-    const probed = held.get('probe') ?? [];
-    if (probed.length > 0) {
-      const since = probed.reduce((last, [, timer]) => Math.max(last, timer.timedOutAt), 0);
+    const probeHolds = heldTimersByReason.get('probe') ?? [];
+    if (probeHolds.length > 0) {
+      const latestTimeoutAt = probeHolds.reduce(
+        (latestTime, [, timer]) => Math.max(latestTime, timer.timedOutAt),
+        0,
+      );
       const isSilent = ({ owner }: ServiceMember) =>
-        (sessions.getLastTouchTime(owner) ?? since) < since;
+        (sessions.getLastTouchTime(owner) ?? latestTimeoutAt) < latestTimeoutAt;
       const { servedForAnySide } = this.#predictServed(service, isSilent);
-      for (const [path, timer] of probed) {
+      for (const [path, timer] of probeHolds) {
         const servedAt = servedForAnySide.has(path)
           ? undefined
           : (timer.hold!.servedAt ?? sessions.now);
@@ -393,8 +400,8 @@ export class SuspectMonitor {
       else responsive.push(instance);
       // Fast path: without a traffic split or a minimum, one healthy instance means that no
       // timed-out instance is served, so the rest need not be read.
-      const isDecided = split === undefined && service.minimumHealthy === 0;
-      if (isDecided && responsive.at(-1) === instance && isHealthy(instance)) break;
+      const needsOnlyOneHealthy = split === undefined && service.minimumHealthy === 0;
+      if (needsOnlyOneHealthy && responsive.at(-1) === instance && isHealthy(instance)) break;
     }
     const servedForService = toPathSet(selectSuspects(responsive, suspects, service));
     if (split === undefined) return { servedForService, servedForAnySide: servedForService };
@@ -419,11 +426,11 @@ export class SuspectMonitor {
     const { state, sessions } = this.#deps;
     // Search back two session timeouts rather than one, because a leader change restarts the
     // session timers.
-    const since = suspects.reduce(
-      (first, { row }) => Math.min(first, row.time - 2 * row.timeoutMs),
+    const searchStartTime = suspects.reduce(
+      (earliestTime, { row }) => Math.min(earliestTime, row.time - 2 * row.timeoutMs),
       Number.POSITIVE_INFINITY,
     );
-    const claims = state.tree.members.claimsSince(root, since);
+    const claims = state.tree.members.claimsSince(root, searchStartTime);
     for (const suspect of suspects) {
       const { row } = suspect;
       const timer = this.#getTimer(suspect);
@@ -433,8 +440,9 @@ export class SuspectMonitor {
       const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
         claimRevision > row.claimRevision &&
         (owner === NO_SESSION || (sessions.getLastTouchTime(owner) ?? 0) > silentFrom);
-      const others = row.source === 'session' && claims.size > 0 ? claims.get(addressKey(row)) : [];
-      timer.isReplaced = others?.some(isSuccessor) ?? false;
+      const claimsAtAddress =
+        row.source === 'session' && claims.size > 0 ? claims.get(addressKey(row)) : [];
+      timer.isReplaced = claimsAtAddress?.some(isSuccessor) ?? false;
       if (timer.isReplaced) this.#plan(suspect, 'end');
       else if (!suspect.isListed) this.#plan(suspect, 'list');
     }

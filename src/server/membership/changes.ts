@@ -138,10 +138,10 @@ export class MemberChanges {
     if (this.#pending.length === 0) return;
     const pending = this.#pending;
     this.#pending = [];
-    for (const item of pending) {
-      const response = this.#getOutcome(item);
-      if (response === undefined) this.#pending.push(item);
-      else this.#reply(item, response);
+    for (const pendingChange of pending) {
+      const response = this.#getOutcome(pendingChange);
+      if (response === undefined) this.#pending.push(pendingChange);
+      else this.#reply(pendingChange, response);
     }
   }
 
@@ -176,20 +176,20 @@ export class MemberChanges {
 
   #proposeChange(
     requester: Pick<PendingChange, 'from' | 'number'>,
-    next: Configuration,
+    nextConfiguration: Configuration,
     text: string,
   ): void {
     const { raft } = this.#deps;
-    const proposed = this.#propose(next);
-    if (proposed === 'invalid') return this.#reply(requester, INVALID_CONFIG_RESPONSE);
-    if (proposed !== 'accepted') return this.#reply(requester, BUSY_RESPONSE);
+    const proposalResult = this.#propose(nextConfiguration);
+    if (proposalResult === 'invalid') return this.#reply(requester, INVALID_CONFIG_RESPONSE);
+    if (proposalResult !== 'accepted') return this.#reply(requester, BUSY_RESPONSE);
     const logPosition = { index: raft.configurationIndex, term: raft.term };
     this.#pending.push({ ...requester, text, logPosition });
   }
 
-  #propose(next: Configuration): ConfigurationProposalResult {
+  #propose(nextConfiguration: Configuration): ConfigurationProposalResult {
     const { raft, clock } = this.#deps;
-    return raft.proposeConfiguration(next, clock.wallMs());
+    return raft.proposeConfiguration(nextConfiguration, clock.wallMs());
   }
 
   /** Returns the response for a pending change, or undefined while it is undecided. */
@@ -339,9 +339,9 @@ export class MembershipRequestForwarder {
   }
 
   handleReply({ number, response }: MembershipReply): void {
-    const pending = this.#pendingRequests.get(number);
+    const pendingRequest = this.#pendingRequests.get(number);
     this.#pendingRequests.delete(number);
-    pending?.respond(response);
+    pendingRequest?.respond(response);
   }
 
   tick(nowMs: number): void {
@@ -398,7 +398,7 @@ export interface ClusterUpgradesDeps {
 interface PendingUpgrade {
   readonly term: Term;
   readonly text: string;
-  respond(respond: MembershipResponse): void;
+  respond(response: MembershipResponse): void;
 }
 
 /**
@@ -474,8 +474,8 @@ export class ClusterUpgrades {
    * were proposed.
    */
   applied(revision: Revision): void {
-    const first = this.#pending.shift();
-    first?.respond(successResponse(first.text, revision));
+    const oldestUpgrade = this.#pending.shift();
+    oldestUpgrade?.respond(successResponse(oldestUpgrade.text, revision));
   }
 
   #memberVersions(): readonly MemberVersion[] {
@@ -520,35 +520,40 @@ type UpgradePlan =
  */
 function planUpgrade(versions: ClusterVersionState, isAuto: boolean): UpgradePlan {
   const { version, memberVersions } = versions;
-  const newest = Math.max(version, ...memberVersions.map(({ maxVersion = 0 }) => maxVersion));
+  const newestVersion = Math.max(
+    version,
+    ...memberVersions.map(({ maxVersion = 0 }) => maxVersion),
+  );
   const futureUpgradesText = isAuto
     ? 'future versions are enabled automatically once every member supports them'
     : 'future versions require `rollcall upgrade`';
-  if (newest === version) {
+  if (newestVersion === version) {
     const text = `the cluster version is ${version}, the newest that its members support; ${futureUpgradesText}`;
     if (isAuto === versions.isAuto) return { type: 'nothing', text };
     return { type: 'change', version, text };
   }
-  const behind = memberVersions.filter(({ maxVersion = 0 }) => maxVersion < newest);
-  if (behind.length === 0) {
-    const features = listFeaturesBetween(version, newest).join('; ');
+  const outdatedMembers = memberVersions.filter(({ maxVersion = 0 }) => maxVersion < newestVersion);
+  if (outdatedMembers.length === 0) {
+    const features = listFeaturesBetween(version, newestVersion).join('; ');
     const text =
-      `the cluster version is raised from ${version} to ${newest}, and members can no longer be rolled back to an ` +
+      `the cluster version is raised from ${version} to ${newestVersion}, and members can no longer be rolled back to an ` +
       `older build; new: ${features}; ${futureUpgradesText}`;
-    return { type: 'change', version: newest, text };
+    return { type: 'change', version: newestVersion, text };
   }
-  const names = behind.map(describeBehind).join(', ');
+  const names = outdatedMembers.map(describeBehind).join(', ');
   if (isAuto)
     return {
       type: 'change',
       version,
-      text: `the cluster version will be raised to ${newest} automatically once all members support it: ${names}`,
+      text: `the cluster version will be raised to ${newestVersion} automatically once all members support it: ${names}`,
     };
   return {
     type: 'refused',
     // BEHIND is retryable, because an unreachable member may just have been restarted.
-    code: behind.some(({ maxVersion }) => maxVersion !== undefined) ? 'NEWER_VERSION' : 'BEHIND',
-    text: `not all members support cluster version ${newest}: ${names}; upgrade, start or remove them first`,
+    code: outdatedMembers.some(({ maxVersion }) => maxVersion !== undefined)
+      ? 'NEWER_VERSION'
+      : 'BEHIND',
+    text: `not all members support cluster version ${newestVersion}: ${names}; upgrade, start or remove them first`,
   };
 }
 

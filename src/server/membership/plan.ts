@@ -116,9 +116,9 @@ function planRemoval(cluster: ClusterView, { id, name }: ConfiguredMember): Plan
   if (isVoter && configuration.voters.length === 1)
     return rejectedPlan('QUORUM_AT_RISK', `${name} is the only voter and cannot be removed`);
   const barred = [...(configuration.barred ?? []).filter((entry) => entry !== name), name];
-  const next = withRemoved(configuration, id, barred);
+  const nextConfiguration = withRemoved(configuration, id, barred);
   const text = `${name} is removed, and its name is barred until it is added again`;
-  return planChange(cluster, next, text, ['memberRemove', name]);
+  return planChange(cluster, nextConfiguration, text, ['memberRemove', name]);
 }
 
 function planLeaderTransfer(cluster: ClusterView, { id, name }: ConfiguredMember): Plan {
@@ -152,16 +152,18 @@ function planPromotion(cluster: ClusterView, member: ConfiguredMember): Plan {
     return rejectedPlan('BEHIND', `${name} has not caught up with the log yet: try again shortly`);
   if (cluster.configuration.voters.length >= VOTER_TARGETS.at(-1)!)
     return rejectedPlan('INVALID_ARGUMENT', `${TOO_MANY_VOTERS}: ${name} remains a learner`);
-  const { target, ...rest } = withPromoted(cluster.configuration, member);
-  const exceedsTarget = target !== undefined && target < rest.voters.length;
-  const next = {
-    ...rest,
-    ...(target && { target: exceedsTarget ? roundUpToOdd(rest.voters.length) : target }),
+  const { target, ...promotedConfiguration } = withPromoted(cluster.configuration, member);
+  const exceedsTarget = target !== undefined && target < promotedConfiguration.voters.length;
+  const nextConfiguration = {
+    ...promotedConfiguration,
+    ...(target && {
+      target: exceedsTarget ? roundUpToOdd(promotedConfiguration.voters.length) : target,
+    }),
   };
   const text = exceedsTarget
-    ? `${name} becomes a voter, and the target number of voters is now ${next.target}`
+    ? `${name} becomes a voter, and the target number of voters is now ${nextConfiguration.target}`
     : `${name} becomes a voter`;
-  return planChange(cluster, next, text, ['memberPromote', name]);
+  return planChange(cluster, nextConfiguration, text, ['memberPromote', name]);
 }
 
 const TOO_MANY_VOTERS = 'more than seven voters would slow down every write';
@@ -178,23 +180,23 @@ export function planVoters(cluster: ClusterView, count: number): Plan {
       `invalid number of voters ${count}, use ${VOTER_TARGETS.join(', ')}: an even number tolerates no more failures than ` +
         `the odd number below it, and ${TOO_MANY_VOTERS}`,
     );
-  const next = { ...configuration, target: count };
-  return planChange(cluster, next, describeTarget(configuration, count), [
+  const nextConfiguration = { ...configuration, target: count };
+  return planChange(cluster, nextConfiguration, describeTarget(configuration, count), [
     'memberVoters',
     `${count}`,
   ]);
 }
 
 function describeTarget({ voters, learners }: Configuration, count: number): string {
-  const missing = count - voters.length;
-  if (missing === 0) return `the cluster already has ${count} voters`;
-  if (missing < 0)
-    return `the target is ${count} voters: ${-missing} of the current ${voters.length} become learners`;
+  const missingVoterCount = count - voters.length;
+  if (missingVoterCount === 0) return `the cluster already has ${count} voters`;
+  if (missingVoterCount < 0)
+    return `the target is ${count} voters: ${-missingVoterCount} of the current ${voters.length} become learners`;
   const learnersText =
     learners.length === 0
       ? 'there are no learners yet'
       : `current learners: ${joinNames(learners)}`;
-  return `the target is ${count} voters: ${missing} more will be promoted, two at a time once they have caught up; ${learnersText}`;
+  return `the target is ${count} voters: ${missingVoterCount} more will be promoted, two at a time once they have caught up; ${learnersText}`;
 }
 
 const joinNames = (members: readonly ConfiguredMember[]): string =>
@@ -243,29 +245,29 @@ function planLearner(cluster: ClusterView, member: ConfiguredMember): Plan {
   const { configuration } = cluster;
   const { voters, learners } = configuration;
   const { name, peerAddress } = member;
-  for (const other of [...voters, ...learners]) {
-    const hasSameName = other.name === name;
-    if (!hasSameName && other.peerAddress !== peerAddress) continue;
+  for (const existingMember of [...voters, ...learners]) {
+    const hasSameName = existingMember.name === name;
+    if (!hasSameName && existingMember.peerAddress !== peerAddress) continue;
     if (!hasSameName)
       return rejectedPlan(
         'ID_IN_USE',
-        cluster.isPresumedDead(other.id)
-          ? `${peerAddress} is the address of ${other.name}, which is unreachable: use another address, or remove ${other.name} ` +
+        cluster.isPresumedDead(existingMember.id)
+          ? `${peerAddress} is the address of ${existingMember.name}, which is unreachable: use another address, or remove ${existingMember.name} ` +
               'if it is permanently gone'
-          : `${peerAddress} is already in use by the running member ${other.name}: use another address`,
+          : `${peerAddress} is already in use by the running member ${existingMember.name}: use another address`,
       );
-    if (!cluster.isPresumedDead(other.id))
+    if (!cluster.isPresumedDead(existingMember.id))
       return rejectedPlan(
         'ID_IN_USE',
-        `${name} is already a member at ${other.peerAddress}, and was recently reachable: if this process replaces it, ` +
+        `${name} is already a member at ${existingMember.peerAddress}, and was recently reachable: if this process replaces it, ` +
           'wait and it will take over; otherwise give this member a different name',
       );
   }
   // A learner with the same name is this member's predecessor, whose disk was wiped before it
   // caught up.
-  const stale = learners.find((other) => other.name === name);
-  if (stale !== undefined)
-    return planRemoveMember(cluster, stale, `the former learner ${name} is removed`);
+  const staleLearner = learners.find((learner) => learner.name === name);
+  if (staleLearner !== undefined)
+    return planRemoveMember(cluster, staleLearner, `the former learner ${name} is removed`);
   if (learners.length >= LEARNERS_MAX) return planLearnerEviction(cluster);
   return planChange(
     cluster,
@@ -336,7 +338,9 @@ function planMove(cluster: ClusterView): Plan | undefined {
     cluster.getAddress(id) ?? peerAddress;
   for (const member of members) {
     const address = currentAddress(member);
-    const isTaken = members.some((other) => other !== member && currentAddress(other) === address);
+    const isTaken = members.some(
+      (otherMember) => otherMember !== member && currentAddress(otherMember) === address,
+    );
     if (address === member.peerAddress || isTaken) continue;
     const text = `${member.name} has moved to ${address}`;
     return planChange(cluster, withAddress(configuration, member, address), text, [
@@ -355,12 +359,13 @@ function planDemotion(cluster: ClusterView): Plan | undefined {
   const { configuration, self } = cluster;
   const { voters, target = voters.length } = configuration;
   if (voters.length <= target) return undefined;
-  const others = voters.filter(({ id }) => id !== self);
-  const surplus = others.findLast(({ id }) => !cluster.isReachable(id)) ?? others.at(-1)!;
-  const text = `${surplus.name} becomes a learner`;
-  return planChange(cluster, withDemoted(configuration, surplus), text, [
+  const otherVoters = voters.filter(({ id }) => id !== self);
+  const surplusVoter =
+    otherVoters.findLast(({ id }) => !cluster.isReachable(id)) ?? otherVoters.at(-1)!;
+  const text = `${surplusVoter.name} becomes a learner`;
+  return planChange(cluster, withDemoted(configuration, surplusVoter), text, [
     'memberDemote',
-    surplus.name,
+    surplusVoter.name,
   ]);
 }
 
@@ -379,14 +384,16 @@ function planCaughtUpLearners(cluster: ClusterView): Plan | undefined {
   const promotable = ready.filter(hasNoPredecessor);
   const count = configuration.voters.length;
   const { target = Math.max(VOTER_TARGETS[0]!, roundUpToOdd(count)) } = configuration;
-  const [next] = promotable;
+  const [learnerToPromote] = promotable;
   const needsVoter = count < target && (count % 2 === 0 || promotable.length > 1);
-  if (!needsVoter || next === undefined) return undefined;
-  const { name } = next;
-  return planChange(cluster, withPromoted(configuration, next), `${name} becomes a voter`, [
-    'memberPromote',
-    name,
-  ]);
+  if (!needsVoter || learnerToPromote === undefined) return undefined;
+  const { name } = learnerToPromote;
+  return planChange(
+    cluster,
+    withPromoted(configuration, learnerToPromote),
+    `${name} becomes a voter`,
+    ['memberPromote', name],
+  );
 }
 
 function planRemoveMember(
@@ -394,8 +401,8 @@ function planRemoveMember(
   { id, name }: ConfiguredMember,
   text: string,
 ): Plan {
-  const next = withRemoved(cluster.configuration, id);
-  return planChange(cluster, next, text, ['memberRemove', name]);
+  const nextConfiguration = withRemoved(cluster.configuration, id);
+  return planChange(cluster, nextConfiguration, text, ['memberRemove', name]);
 }
 
 function findPredecessor(
@@ -415,21 +422,26 @@ type AuditAction = readonly [action: MembershipChange['action'], subject: string
  */
 function planChange(
   cluster: ClusterView,
-  proposed: Configuration,
+  proposedConfiguration: Configuration,
   summary: string,
   [action, subject]: AuditAction,
 ): Plan {
   const { self } = cluster;
-  const next = { ...proposed, change: { action, subject, actor: '', reason: '' } };
+  const nextConfiguration = {
+    ...proposedConfiguration,
+    change: { action, subject, actor: '', reason: '' },
+  };
   const isReachable = ({ id }: ConfiguredMember) => id === self || cluster.isReachable(id);
-  const reachableCount = next.voters.filter(isReachable).length;
-  const quorum = quorumSize(next.voters.length);
-  const effect = `${next.voters.length} voters with a quorum of ${quorum}`;
+  const reachableCount = nextConfiguration.voters.filter(isReachable).length;
+  const quorum = quorumSize(nextConfiguration.voters.length);
+  const effect = `${nextConfiguration.voters.length} voters with a quorum of ${quorum}`;
   if (reachableCount >= quorum) {
-    const text = `${summary}: ${effect}; ${describeFailureTolerance(next.voters.length, reachableCount)}`;
-    return { type: 'change', next, text };
+    const text = `${summary}: ${effect}; ${describeFailureTolerance(nextConfiguration.voters.length, reachableCount)}`;
+    return { type: 'change', next: nextConfiguration, text };
   }
-  const unreachable = next.voters.filter((voter) => !isReachable(voter)).map(({ name }) => name);
+  const unreachable = nextConfiguration.voters
+    .filter((voter) => !isReachable(voter))
+    .map(({ name }) => name);
   return rejectedPlan(
     'QUORUM_AT_RISK',
     `this would leave ${effect}, but only ${reachableCount} would be reachable: start ${unreachable.join(', ')} first`,
@@ -446,9 +458,9 @@ function formatVoterAddresses({ configuration }: ClusterView): string {
  */
 function withLearnerAdded(configuration: Configuration, member: ConfiguredMember): Configuration {
   const { learners, barred = [] } = configuration;
-  const next = { ...configuration, learners: [...learners, member] };
+  const nextConfiguration = { ...configuration, learners: [...learners, member] };
   return withBarredNames(
-    next,
+    nextConfiguration,
     barred.filter((name) => name !== member.name),
   );
 }

@@ -61,12 +61,12 @@ export class RecentMax {
    * value.
    */
   read(nowMs: number): number {
-    const highest = Math.max(this.#previousWindowMax, this.#currentWindowMax);
+    const recentMax = Math.max(this.#previousWindowMax, this.#currentWindowMax);
     if (nowMs - this.#windowStartMs >= MINUTE_MS) {
       this.#previousWindowMax = this.#currentWindowMax;
       this.#currentWindowMax = 0;
       this.#windowStartMs = nowMs;
     }
-    return highest;
+    return recentMax;
   }
 }

@@ -22,8 +22,8 @@ export async function findLargestNodes(
 ) {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
-  for (let after: string | undefined; ; ) {
-    const { nodes, more } = tree().subtree('/', { ...PAGE_OPTIONS, after });
+  for (let pageCursor: string | undefined; ; ) {
+    const { nodes, more } = tree().subtree('/', { ...PAGE_OPTIONS, after: pageCursor });
     for (const { path, stat } of nodes) {
       const node = { path, bytes: stat.dataLength, children: stat.childCount };
       if (node.bytes > 0) insertIfAmongLargest(byBytes, node, count, ({ bytes }) => bytes);
@@ -31,7 +31,7 @@ export async function findLargestNodes(
         insertIfAmongLargest(byChildren, node, count, ({ children }) => children);
     }
     if (!more) return { byBytes, byChildren };
-    after = nodes.at(-1)!.path;
+    pageCursor = nodes.at(-1)!.path;
     await yieldToEventLoop();
   }
 }

@@ -307,11 +307,17 @@ function durationSamples({
 const UNHEALTHY_SERVICES_MAX = 1_000;
 
 function healthSamples(services: ScrapeSnapshot['health']): Sample[] {
-  const unhealthy = services.filter(({ health }) => health !== 'healthy').sort(compareHealth);
-  const healthy = services.filter(({ health }) => health === 'healthy');
-  return [...unhealthy.slice(0, UNHEALTHY_SERVICES_MAX), ...healthy.slice(0, SERVICES_MAX)].map(
-    ({ service, health, reason }) => ({ value: 1, labels: { service, status: health, reason } }),
-  );
+  const unhealthyServices = services
+    .filter(({ health }) => health !== 'healthy')
+    .sort(compareHealth);
+  const healthyServices = services.filter(({ health }) => health === 'healthy');
+  return [
+    ...unhealthyServices.slice(0, UNHEALTHY_SERVICES_MAX),
+    ...healthyServices.slice(0, SERVICES_MAX),
+  ].map(({ service, health, reason }) => ({
+    value: 1,
+    labels: { service, status: health, reason },
+  }));
 }
 
 type ServiceCount = Pick<InstanceCount, 'service' | 'count'>;
@@ -321,8 +327,8 @@ function toSamples(counts: readonly ServiceCount[]): Sample[] {
   const sums = new Map<string, { value: number; labels: Record<string, string> }>();
   for (const { count, ...labels } of limitServiceLabels(counts)) {
     const key = Object.values(labels).join(' ');
-    const existing = sums.get(key);
-    if (existing !== undefined) existing.value += count;
+    const existingSample = sums.get(key);
+    if (existingSample !== undefined) existingSample.value += count;
     else sums.set(key, { value: count, labels });
   }
   return [...sums.values()];

@@ -27,24 +27,27 @@ export function createMetrics(version = 'unknown') {
   const registry = new Registry();
   const setSource = registerTable(registry);
   const requests = registerRequests(registry);
-  const slowest = new SlowRequests();
+  const slowRequestLog = new SlowRequests();
   const listenerMetrics = registerListenerMetrics(registry);
   const certificate = registerCertificate(registry);
   const backups = registerBackups(registry);
   const events = createEventMetrics(registry);
   collectDefaultMetrics({ register: registry, prefix: PREFIX });
   for (const name of MISNAMED_DEFAULT_METRICS) registry.removeSingleMetric(name);
-  const info = {
+  const buildInfoOptions = {
     name: 'rollcall_build_info',
     help: 'Always 1. The label gives the running version.',
   };
-  new Gauge({ ...info, labelNames: ['version'], registers: [registry] }).set({ version }, 1);
+  new Gauge({ ...buildInfoOptions, labelNames: ['version'], registers: [registry] }).set(
+    { version },
+    1,
+  );
   return {
     registry,
     ...requests,
     /** Records a request that took longer than SLOW_REQUEST_MS. */
-    slow: (request: CompletedRequest): void => slowest.record(request, Date.now()),
-    slowest,
+    slow: (request: CompletedRequest): void => slowRequestLog.record(request, Date.now()),
+    slowest: slowRequestLog,
     ...listenerMetrics,
     /** Sets the source of the certificate metrics. Called if the member has a certificate. */
     certificate,
@@ -83,7 +86,7 @@ function registerTable(registry: Registry): (source: SnapshotSource) => void {
 
 function createEventMetrics(registry: Registry) {
   const registers = [registry];
-  const inFlight = new Gauge({
+  const inFlightGauge = new Gauge({
     name: 'rollcall_requests_in_flight',
     help: 'Requests in flight.',
     registers,
@@ -106,13 +109,13 @@ function createEventMetrics(registry: Registry) {
     label: 'result',
     values: ['refused', 'reported'],
   });
-  const logins = new Counter({
+  const failedLoginCounter = new Counter({
     name: 'rollcall_access_logins_failed_total',
     help: 'Tokens rejected as invalid, revoked or expired.',
     registers,
   });
   return {
-    inFlight: (delta: number) => inFlight.inc(delta),
+    inFlight: (delta: number) => inFlightGauge.inc(delta),
     fsync,
     /** Records the time from applying a change to writing it to a subscriber's connection. */
     pushLag,
@@ -123,7 +126,7 @@ function createEventMetrics(registry: Registry) {
       values: ['timeout', 'grace', 'revoked'],
     }),
     /** Counts a failed token authentication. */
-    loginFailed: () => logins.inc(),
+    loginFailed: () => failedLoginCounter.inc(),
     /** Counts a DNS query by its result. */
     dnsQuery: createLabelledCounter<DnsQueryResult>(registers, {
       name: 'dns_queries_total',
@@ -153,8 +156,8 @@ function createLatencyMetric(
 ) {
   const options = { name: `${PREFIX}${name}_seconds`, help, buckets, registers: [registry] };
   const histogram = new Histogram(options);
-  const max = new RecentMax(performance.now());
-  const values = () => [{ value: max.read(performance.now()), labels: {} }];
+  const recentMax = new RecentMax(performance.now());
+  const values = () => [{ value: recentMax.read(performance.now()), labels: {} }];
   registerCustomMetric(registry, {
     name: `${PREFIX}${name}_max_seconds`,
     help: maxHelp,
@@ -163,7 +166,7 @@ function createLatencyMetric(
   });
   return (seconds: number): void => {
     histogram.observe(seconds);
-    max.observe(seconds);
+    recentMax.observe(seconds);
   };
 }
 
@@ -183,9 +186,9 @@ function createLabelledCounter<Value extends string>(
   { name, help, label, values }: LabelledCounterOptions<Value>,
 ): (value: Value) => void {
   const counter = new Counter({ name: PREFIX + name, help, labelNames: [label], registers });
-  const children = new Map(values.map((value) => [value, counter.labels(value)]));
-  for (const child of children.values()) child.inc(0);
-  return (value) => children.get(value)!.inc();
+  const countersByLabel = new Map(values.map((value) => [value, counter.labels(value)]));
+  for (const labelledCounter of countersByLabel.values()) labelledCounter.inc(0);
+  return (value) => countersByLabel.get(value)!.inc();
 }
 
 type DnsQueryResult = 'answered' | 'refused' | 'failed' | 'ignored';
@@ -389,8 +392,8 @@ function registerRequests(registry: Registry) {
 
 function recordRequest(stats: MethodStats, code: string, seconds: number): void {
   const hasOwnLabel = stats.codes.has(code) || stats.codes.size < CODES_MAX;
-  const name = hasOwnLabel ? code : OVERFLOW_LABEL;
-  stats.codes.set(name, (stats.codes.get(name) ?? 0) + 1);
+  const codeLabel = hasOwnLabel ? code : OVERFLOW_LABEL;
+  stats.codes.set(codeLabel, (stats.codes.get(codeLabel) ?? 0) + 1);
   let i = 0;
   while (i < LATENCY_BUCKETS_SECONDS.length && seconds > LATENCY_BUCKETS_SECONDS[i]!) i++;
   stats.buckets[i]!++;
@@ -400,9 +403,9 @@ function recordRequest(stats: MethodStats, code: string, seconds: number): void 
 }
 
 function getOrCreateStats(methods: Map<string, MethodStats>, method: string): MethodStats {
-  const name = methods.size < METHODS_MAX ? method : OVERFLOW_LABEL;
-  const stats = methods.get(name) ?? emptyStats(name);
-  methods.set(name, stats);
+  const methodLabel = methods.size < METHODS_MAX ? method : OVERFLOW_LABEL;
+  const stats = methods.get(methodLabel) ?? emptyStats(methodLabel);
+  methods.set(methodLabel, stats);
   return stats;
 }
 
@@ -412,10 +415,10 @@ function getOrCreateStats(methods: Map<string, MethodStats>, method: string): Me
  */
 function latencySamples({ method, buckets, sum, count }: MethodStats): Sample[] {
   const metricName = 'rollcall_request_seconds_bucket';
-  let cumulative = 0;
+  let cumulativeCount = 0;
   const bucketSamples = LATENCY_BUCKETS_SECONDS.map((le, i) => {
-    cumulative += buckets[i]!;
-    return { metricName, value: cumulative, labels: { method, le } };
+    cumulativeCount += buckets[i]!;
+    return { metricName, value: cumulativeCount, labels: { method, le } };
   });
   return [
     ...bucketSamples,

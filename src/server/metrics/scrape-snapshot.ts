@@ -239,11 +239,11 @@ export async function countInstances(
   for await (const services of pages(SERVICES_ROOT))
     for (const { path, data } of services) {
       const service = lastPathSegment(path);
-      const expected = getExpectedCount(decodeSettings(data)?.fields ?? {});
-      if (servicesSeen++ >= SERVICES_MAX && expected === 0) continue;
+      const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
+      if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
       const { states, up } = await countStates(pages(path));
       for (const [state, count] of states) instances.push({ service, state, count });
-      if (expected > 0) expectations.push({ service, expected, up });
+      if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up });
     }
   return { instances, expectations };
 }
@@ -257,15 +257,15 @@ async function readHealth(
   yieldToEventLoop: () => Promise<unknown>,
 ): Promise<NamedHealth[]> {
   const results: NamedHealth[] = [];
-  let instances = 0;
+  let instancesSinceYield = 0;
   for await (const services of createChildPager(() => core().tree, yieldToEventLoop)(SERVICES_ROOT))
     for (const { path, stat } of services) {
       const service = lastPathSegment(path);
       const { health, reason } = core().parts.clients.healthOf(service);
       results.push({ service, health, reason });
-      instances += stat.childCount;
-      if (instances < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
-      instances = 0;
+      instancesSinceYield += stat.childCount;
+      if (instancesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      instancesSinceYield = 0;
       await yieldToEventLoop();
     }
   return results;
@@ -276,16 +276,19 @@ async function readHealth(
  * `INSTANCES_COUNTED_AT_ONCE_MAX` nodes.
  */
 function createChildPager(tree: () => Tree, yieldToEventLoop: () => Promise<unknown>) {
-  let scanned = 0;
+  let nodesSinceYield = 0;
   return async function* (parent: string): AsyncGenerator<readonly TreeNode[]> {
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const page: NodePage | undefined = tree().children(parent, { ...PAGE_OPTIONS, after });
+    for (let pageCursor: string | undefined = ''; pageCursor !== undefined; ) {
+      const page: NodePage | undefined = tree().children(parent, {
+        ...PAGE_OPTIONS,
+        after: pageCursor,
+      });
       const nodes: readonly TreeNode[] = page?.nodes ?? [];
       yield nodes;
-      after = page?.more === true ? lastPathSegment(nodes.at(-1)!.path) : undefined;
-      scanned += nodes.length;
-      if (scanned < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
-      scanned = 0;
+      pageCursor = page?.more === true ? lastPathSegment(nodes.at(-1)!.path) : undefined;
+      nodesSinceYield += nodes.length;
+      if (nodesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      nodesSinceYield = 0;
       await yieldToEventLoop();
     }
   };

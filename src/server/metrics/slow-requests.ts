@@ -34,11 +34,12 @@ export class SlowRequests {
    * Records a request if it is among the slowest of its minute. `now` is in milliseconds since the
    * Unix epoch.
    */
-  record(completed: CompletedRequest, now: number): void {
+  record(completedRequest: CompletedRequest, now: number): void {
     const { requests } = this.#getBucket(now);
     // Fast path: most requests are faster than all that are recorded for this minute.
-    if (requests.length >= SLOW_REQUESTS_PER_MINUTE && requests.at(-1)!.ms >= completed.ms) return;
-    const { request, ...rest } = completed;
+    if (requests.length >= SLOW_REQUESTS_PER_MINUTE && requests.at(-1)!.ms >= completedRequest.ms)
+      return;
+    const { request, ...rest } = completedRequest;
     const subject = request === undefined ? '' : describeSubject(request);
     insertIfAmongLargest(
       requests,
@@ -55,10 +56,10 @@ export class SlowRequests {
   }
 
   #getBucket(now: number): MinuteBucket {
-    const number = Math.floor(now / MINUTE_MS);
-    const last = this.#minutes.at(this.#minutes.length - 1);
-    if (last?.number === number) return last;
-    const minute = { number, requests: [] };
+    const minuteNumber = Math.floor(now / MINUTE_MS);
+    const lastBucket = this.#minutes.at(this.#minutes.length - 1);
+    if (lastBucket?.number === minuteNumber) return lastBucket;
+    const minute = { number: minuteNumber, requests: [] };
     this.#minutes.push(minute);
     if (this.#minutes.length > RETAINED_MINUTES) this.#minutes.shift();
     return minute;

@@ -101,13 +101,13 @@ export class Applier {
     // timestamp, because a leader with an empty log does not know the time of the last entry.
     const time = Math.max(this.#appliedAt.time, batch.time);
     this.#appliedAt = { term: batch.term, time, configuration };
-    const end = Math.min(batch.count, this.#appliedInBatch + STEP_ENTRIES);
+    const endOffset = Math.min(batch.count, this.#appliedInBatch + STEP_ENTRIES);
     const { tree } = this.#deps.state;
-    if (batch.kind === 'command') this.#applyCommands(batch, this.#appliedInBatch, end);
+    if (batch.kind === 'command') this.#applyCommands(batch, this.#appliedInBatch, endOffset);
     else if (isConfigChange) tree.reconfigure(configuration, { ...batch, revision: batch.first });
     else tree.advance(batch.first);
-    this.#appliedInBatch = end;
-    if (end < batch.count) return;
+    this.#appliedInBatch = endOffset;
+    if (endOffset < batch.count) return;
     this.#appliedInBatch = 0;
     this.#queue.shift();
   }
@@ -133,10 +133,10 @@ export class Applier {
    */
   #failReplacedWrites(): void {
     const { changes, reads, state } = this.#deps;
-    const applied = state.tree.originNumber(changes.member, changes.boot);
+    const lastAppliedNumber = state.tree.originNumber(changes.member, changes.boot);
     const reason = 'this member was refetching its state';
     const lastSlots = new Map<ClientConnection, Slot>();
-    while (changes.applied < applied) {
+    while (changes.applied < lastAppliedNumber) {
       const slot = changes.markApplied(changes.applied + 1);
       slot.connection.fail(slot, unknownOutcome('UNAVAILABLE', reason));
       lastSlots.set(slot.connection, slot);
@@ -151,11 +151,15 @@ export class Applier {
    */
   #applyCommands(batch: LogBatch, from: number, to: number): void {
     const tree = this.#deps.state.tree;
-    const known = this.#maxSupportedVersion;
+    const maxSupportedVersion = this.#maxSupportedVersion;
     const { term, time, offsets, bytes } = batch;
     for (let i = from; i < to; i++) {
-      const needed = getRequiredVersion(bytes, offsets[i]);
-      if (needed > known) throw newerVersionError(`entry ${batch.first + i}`, { needed, known });
+      const requiredVersion = getRequiredVersion(bytes, offsets[i]);
+      if (requiredVersion > maxSupportedVersion)
+        throw newerVersionError(`entry ${batch.first + i}`, {
+          needed: requiredVersion,
+          known: maxSupportedVersion,
+        });
       const entry = bytes.subarray(offsets[i], offsets[i + 1]);
       const command = decodeCommand(entry);
       const context: EntryContext = { revision: asIndex(batch.first + i), term, time };

@@ -80,7 +80,7 @@ async function openCheckpointWithRetry(
  * committed before the call.
  */
 function readCommittedRevision(service: Pick<Service, 'attach'>): Promise<Revision> {
-  let attachment: Attachment;
+  let clientConnection: Attachment;
   return new Promise<Revision>((resolve, reject) => {
     const onDelivery = (delivery: Delivery): void => {
       if (delivery.type === 'queryResult') resolve(delivery.revision);
@@ -92,9 +92,12 @@ function readCommittedRevision(service: Pick<Service, 'attach'>): Promise<Revisi
       deliver: (batch: readonly Delivery[]) => batch.forEach(onDelivery),
       unsentBytes: () => 0,
     };
-    attachment = service.attach({ identities: [LOCAL_MEMBER_IDENTITY], ordered: false }, sink);
-    attachment.submit([BARRIER_READ]);
-  }).finally(() => attachment.close('local'));
+    clientConnection = service.attach(
+      { identities: [LOCAL_MEMBER_IDENTITY], ordered: false },
+      sink,
+    );
+    clientConnection.submit([BARRIER_READ]);
+  }).finally(() => clientConnection.close('local'));
 }
 
 function buildBackupHeader({ service, clock }: BackupDeps, bytes: Uint8Array): Uint8Array {

@@ -127,16 +127,16 @@ export class Checkpointer {
     onCorruption: (reason: string) => void,
     bytesMax = CHUNK_BYTES,
   ): AsyncIterable<CheckpointChunk> {
-    const pinned = await this.#pinSnapshot(request);
-    const { snapshot } = pinned;
+    const pinnedSnapshot = await this.#pinSnapshot(request);
+    const { snapshot } = pinnedSnapshot;
     const digest = request.afterKey === undefined ? new StoredDigest() : undefined;
-    let after = request.afterKey;
+    let lastKey = request.afterKey;
     let meta: Uint8Array | undefined =
-      after === undefined ? encodeCheckpointMeta(snapshot.meta) : undefined;
+      lastKey === undefined ? encodeCheckpointMeta(snapshot.meta) : undefined;
     for (;;) {
-      if (pinned.isDropped) throw checkpointGoneError();
-      pinned.usedAtMs = this.#options.clock.nowMs();
-      const page = await snapshot.read(after, bytesMax);
+      if (pinnedSnapshot.isDropped) throw checkpointGoneError();
+      pinnedSnapshot.usedAtMs = this.#options.clock.nowMs();
+      const page = await snapshot.read(lastKey, bytesMax);
       for (const [key, value] of page.rows) digest?.add(key, value);
       if (page.done && digest !== undefined && digest.toHex() !== snapshot.meta.digest) {
         onCorruption('the checkpoint on disk does not match its digest');
@@ -146,7 +146,7 @@ export class Checkpointer {
       yield meta === undefined ? chunk : { ...chunk, meta };
       meta = undefined;
       if (page.done) return;
-      after = page.rows.at(-1)![0];
+      lastKey = page.rows.at(-1)![0];
     }
   }
 
@@ -163,18 +163,18 @@ export class Checkpointer {
   }
 
   #resolveWaiters(): void {
-    const { index: onDisk } = this.latest;
-    const satisfied = this.#waiters.filter(({ index }) => index <= onDisk);
-    this.#waiters = this.#waiters.filter(({ index }) => index > onDisk);
-    for (const { resolve } of satisfied) resolve();
+    const { index: checkpointIndex } = this.latest;
+    const satisfiedWaiters = this.#waiters.filter(({ index }) => index <= checkpointIndex);
+    this.#waiters = this.#waiters.filter(({ index }) => index > checkpointIndex);
+    for (const { resolve } of satisfiedWaiters) resolve();
   }
 
   #isDue({ state }: CheckpointSources): boolean {
     const { tuning, clock } = this.#options;
-    const entries = state.tree.revision - this.latest.index;
-    if (entries === 0) return false;
+    const entriesSinceCheckpoint = state.tree.revision - this.latest.index;
+    if (entriesSinceCheckpoint === 0) return false;
     if (this.#waiters.length > 0) return true;
-    if (entries >= tuning.checkpointEntries) return true;
+    if (entriesSinceCheckpoint >= tuning.checkpointEntries) return true;
     if (this.#retention.bytesSinceLast >= tuning.checkpointBytes) return true;
     return clock.nowMs() - this.#lastAtMs >= tuning.checkpointIntervalMs;
   }
@@ -185,14 +185,14 @@ export class Checkpointer {
     const { tree } = state;
     const { meta: snapshot, time } = applier;
     const position = this.#retention.currentPosition(snapshot);
-    const dirty = tree.takeDirty();
+    const dirtyRows = tree.takeDirty();
     const formatVersion = tree.version;
-    const meta: CheckpointMeta = { snapshot, digest: dirty.digest, time, formatVersion };
+    const meta: CheckpointMeta = { snapshot, digest: dirtyRows.digest, time, formatVersion };
     let bytes = 0;
-    const encoded = this.#encode(dirty, (sliceBytes) => {
+    const encodedSlices = this.#encode(dirtyRows, (sliceBytes) => {
       bytes += sliceBytes;
     });
-    await store.save(meta, encoded);
+    await store.save(meta, encodedSlices);
     this.#retention.recordCheckpoint(position);
     this.#lastAtMs = clock.nowMs();
     const { taken } = this.#stats;
@@ -205,8 +205,8 @@ export class Checkpointer {
   }
 
   /** Encodes the dirty rows in slices, yielding to the event loop after each. */
-  async *#encode(dirty: DirtyRows, onBytes: (bytes: number) => void): AsyncGenerator<RowSlice> {
-    for (let slice = dirty.next(SLICE_ROWS); slice; slice = dirty.next(SLICE_ROWS)) {
+  async *#encode(dirtyRows: DirtyRows, onBytes: (bytes: number) => void): AsyncGenerator<RowSlice> {
+    for (let slice = dirtyRows.next(SLICE_ROWS); slice; slice = dirtyRows.next(SLICE_ROWS)) {
       const puts = slice.puts.map(({ key, value }): CheckpointRow => [key, value]);
       onBytes(sliceSize(puts, slice.deletes));
       yield { puts, deletes: slice.deletes };
@@ -215,31 +215,31 @@ export class Checkpointer {
   }
 
   async #pinSnapshot(request: CheckpointRequest): Promise<PinnedSnapshot> {
-    const pinned = this.#pinned.get(request.index);
-    if (pinned !== undefined) return pinned;
+    const pinnedSnapshot = this.#pinned.get(request.index);
+    if (pinnedSnapshot !== undefined) return pinnedSnapshot;
     if (request.afterKey !== undefined) throw checkpointGoneError();
     const snapshot = await this.#options.store.openSnapshot();
     if (snapshot === undefined) throw new RollcallError('UNAVAILABLE', 'no checkpoint yet');
     const { index } = snapshot.meta.snapshot;
-    const existing = this.#pinned.get(index);
-    if (existing === undefined) {
+    const existingPin = this.#pinned.get(index);
+    if (existingPin === undefined) {
       const usedAtMs = this.#options.clock.nowMs();
-      const opened = { snapshot, usedAtMs, isDropped: false };
-      this.#pinned.set(index, opened);
-      return opened;
+      const newPin = { snapshot, usedAtMs, isDropped: false };
+      this.#pinned.set(index, newPin);
+      return newPin;
     }
     await snapshot.close();
-    return existing;
+    return existingPin;
   }
 
   async #unpinStale(): Promise<void> {
     const sinceMs = this.#options.clock.nowMs() - CHECKPOINT_HELD_MS;
     const isLogTooLarge = this.#options.log.sizeBytes > CHECKPOINT_HELD_LOG_BYTES_MAX;
-    for (const [index, pinned] of [...this.#pinned]) {
-      if (pinned.usedAtMs > sinceMs && !isLogTooLarge) continue;
+    for (const [index, pinnedSnapshot] of [...this.#pinned]) {
+      if (pinnedSnapshot.usedAtMs > sinceMs && !isLogTooLarge) continue;
       this.#pinned.delete(index);
-      pinned.isDropped = true;
-      await pinned.snapshot.close();
+      pinnedSnapshot.isDropped = true;
+      await pinnedSnapshot.snapshot.close();
     }
   }
 }

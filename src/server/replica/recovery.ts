@@ -55,17 +55,19 @@ const LOST_VOTE_HINT =
  * newer build wrote the data.
  */
 export async function recoverMember(deps: RecoveryDeps) {
-  const opened = await deps.storage.openLog();
-  ensureSupportedVersion(opened, deps.tuning.maxSupportedVersion);
-  ensureVoteIntact(opened.recovered);
-  const loaded = await loadState(opened, deps.tuning);
-  const member =
-    typeof loaded === 'string' ? await discardAndReload(deps, loaded) : { opened, loaded };
-  const { log, recovered, checkpoints } = member.opened;
+  const openedLog = await deps.storage.openLog();
+  ensureSupportedVersion(openedLog, deps.tuning.maxSupportedVersion);
+  ensureVoteIntact(openedLog.recovered);
+  const loadedState = await loadState(openedLog, deps.tuning);
+  const usableData =
+    typeof loadedState === 'string'
+      ? await discardAndReload(deps, loadedState)
+      : { opened: openedLog, loaded: loadedState };
+  const { log, recovered, checkpoints } = usableData.opened;
   logRecovery(deps.logger, recovered);
   /** If set, the reason why this member must not vote until it has refetched its state. */
   const quarantine = recovered.damage;
-  return { log, recovered, checkpoints, state: member.loaded, quarantine };
+  return { log, recovered, checkpoints, state: usableData.loaded, quarantine };
 }
 
 /**
@@ -73,21 +75,34 @@ export async function recoverMember(deps: RecoveryDeps) {
  * are checked too, because an entry is proposed only after all members have claimed support for its
  * version.
  */
-export function ensureSupportedVersion({ recovered, checkpoint }: OpenedLog, known: number): void {
-  const needed = checkpoint?.formatVersion ?? 0;
-  if (needed > known) throw newerVersionError('the state on this disk', { needed, known });
+export function ensureSupportedVersion(
+  { recovered, checkpoint }: OpenedLog,
+  maxSupportedVersion: number,
+): void {
+  const requiredVersion = checkpoint?.formatVersion ?? 0;
+  if (requiredVersion > maxSupportedVersion)
+    throw newerVersionError('the state on this disk', {
+      needed: requiredVersion,
+      known: maxSupportedVersion,
+    });
   assertConfigurationReadable(recovered.base.configuration);
   for (const run of recovered.runs)
     if (run.kind === 'configuration') assertConfigurationReadable(decodeConfiguration(run.bytes)!);
-    else ensureSupportedEntries(run, known);
+    else ensureSupportedEntries(run, maxSupportedVersion);
 }
 
-function ensureSupportedEntries({ first, count, offsets, bytes }: LogBatch, known: number): void {
+function ensureSupportedEntries(
+  { first, count, offsets, bytes }: LogBatch,
+  maxSupportedVersion: number,
+): void {
   // A no-op has no bytes.
   for (let i = 0; i < count && bytes.length > 0; i++) {
-    const needed = getRequiredVersion(bytes, offsets[i]);
-    if (needed > known)
-      throw newerVersionError(`entry ${first + i} on this disk`, { needed, known });
+    const requiredVersion = getRequiredVersion(bytes, offsets[i]);
+    if (requiredVersion > maxSupportedVersion)
+      throw newerVersionError(`entry ${first + i} on this disk`, {
+        needed: requiredVersion,
+        known: maxSupportedVersion,
+      });
   }
 }
 
@@ -115,17 +130,17 @@ async function discardAndReload(
   { storage, tuning }: RecoveryDeps,
   reason: string,
 ): Promise<{ readonly opened: OpenedLog; readonly loaded: RecoveredState }> {
-  const opened = await storage.startOver(reason);
-  const loaded = await loadState(opened, tuning);
-  if (typeof loaded === 'string') throw new RollcallError('CORRUPT', loaded);
-  return { opened, loaded };
+  const openedLog = await storage.startOver(reason);
+  const loadedState = await loadState(openedLog, tuning);
+  if (typeof loadedState === 'string') throw new RollcallError('CORRUPT', loadedState);
+  return { opened: openedLog, loaded: loadedState };
 }
 
 /** Loads the state from the checkpoint, or returns the reason why it is unusable. */
-async function loadState(opened: OpenedLog, tuning: Tuning): Promise<RecoveredState | string> {
-  if (opened.stateDamage !== undefined) return opened.stateDamage;
+async function loadState(openedLog: OpenedLog, tuning: Tuning): Promise<RecoveredState | string> {
+  if (openedLog.stateDamage !== undefined) return openedLog.stateDamage;
   try {
-    return await readState(opened, tuning);
+    return await readState(openedLog, tuning);
   } catch (error) {
     if (error instanceof StateDamage) return `the checkpoint cannot be read: ${error.message}`;
     throw error;
@@ -133,24 +148,28 @@ async function loadState(opened: OpenedLog, tuning: Tuning): Promise<RecoveredSt
 }
 
 export async function readState(
-  opened: OpenedLog,
+  openedLog: OpenedLog,
   tuning: Tuning,
 ): Promise<RecoveredState | string> {
-  const { base } = opened.recovered;
-  const stored = await opened.checkpoints.load();
-  if (stored === undefined) {
+  const { base } = openedLog.recovered;
+  const storedCheckpoint = await openedLog.checkpoints.load();
+  if (storedCheckpoint === undefined) {
     if (base.index === 0)
-      return { meta: base, time: 0, tree: Tree.createForNewCluster(opened.firstVersion, tuning) };
+      return {
+        meta: base,
+        time: 0,
+        tree: Tree.createForNewCluster(openedLog.firstVersion, tuning),
+      };
     return 'the checkpoint that precedes the log is missing';
   }
-  const { snapshot, digest, time } = stored.meta;
+  const { snapshot, digest, time } = storedCheckpoint.meta;
   if (base.index > snapshot.index)
     return 'there is a gap between the latest checkpoint and the start of the log';
-  const loading = new LoadingTree(snapshot.index, tuning);
-  for await (const rows of stored.rows) loading.add(rows);
-  if (loading.finish() !== digest || loading.tree === undefined)
+  const treeLoader = new LoadingTree(snapshot.index, tuning);
+  for await (const rows of storedCheckpoint.rows) treeLoader.add(rows);
+  if (treeLoader.finish() !== digest || treeLoader.tree === undefined)
     return 'the checkpoint does not match its digest';
-  return { meta: snapshot, time, tree: loading.tree };
+  return { meta: snapshot, time, tree: treeLoader.tree };
 }
 
 /**
@@ -260,14 +279,14 @@ class CheckpointTransfer {
   }
 
   async run(installRequest: SnapshotInstallRequest): Promise<FetchedCheckpoint> {
-    for (let resumes = 0; ; resumes++) {
+    for (let resumeCount = 0; ; resumeCount++) {
       const startKey = this.#lastKey;
       try {
         await this.#fetch(installRequest);
         return await this.#verify();
       } catch (error) {
-        if (this.#lastKey !== startKey) resumes = 0;
-        const shouldGiveUp = resumes >= RESUMES_MAX || this.#lastKey === undefined;
+        if (this.#lastKey !== startKey) resumeCount = 0;
+        const shouldGiveUp = resumeCount >= RESUMES_MAX || this.#lastKey === undefined;
         if (shouldGiveUp || !(error instanceof RollcallError) || !error.retryable) throw error;
       }
     }
@@ -284,9 +303,9 @@ class CheckpointTransfer {
     const iterator = chunks[Symbol.asyncIterator]();
     try {
       for (;;) {
-        const next = await this.#next(iterator);
-        if (next.done === true) return;
-        await this.#add(next.value);
+        const nextChunk = await this.#next(iterator);
+        if (nextChunk.done === true) return;
+        await this.#add(nextChunk.value);
       }
     } finally {
       // Close the chunk stream without awaiting it, because on a dead connection the promise may
@@ -300,8 +319,8 @@ class CheckpointTransfer {
    * forever.
    */
   async #next(chunks: AsyncIterator<CheckpointChunk>): Promise<IteratorResult<CheckpointChunk>> {
-    const next = await withTimeout(this.#options.clock, CHUNK_TIMEOUT_MS, chunks.next());
-    if (next !== undefined) return next;
+    const nextChunk = await withTimeout(this.#options.clock, CHUNK_TIMEOUT_MS, chunks.next());
+    if (nextChunk !== undefined) return nextChunk;
     throw new RollcallError('TIMEOUT', 'timed out waiting for the next checkpoint chunk');
   }
 
@@ -333,10 +352,10 @@ class CheckpointTransfer {
     if (this.#install === undefined || this.#meta === undefined)
       throw new RollcallError('CORRUPT', 'the checkpoint arrived without its metadata');
     const { snapshot } = this.#meta;
-    const loading = new LoadingTree(snapshot.index, this.#options.tuning);
-    const isVerified = await this.#install.finish(loading);
-    if (!isVerified || loading.tree === undefined)
+    const treeLoader = new LoadingTree(snapshot.index, this.#options.tuning);
+    const isVerified = await this.#install.finish(treeLoader);
+    if (!isVerified || treeLoader.tree === undefined)
       throw new RollcallError('CORRUPT', 'the fetched state does not match its digest');
-    return { install: this.#install, meta: this.#meta, tree: loading.tree };
+    return { install: this.#install, meta: this.#meta, tree: treeLoader.tree };
   }
 }

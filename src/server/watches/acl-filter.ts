@@ -140,20 +140,28 @@ export class WatchAclFilter {
     cache: Map<string, AclChainNode>,
   ): AclChainNode | undefined {
     const uncachedPaths: string[] = [];
-    let current: string | undefined = path;
-    while (current !== undefined && current.length >= channel.path.length && !cache.has(current)) {
-      uncachedPaths.push(current);
-      current = parentPath(current);
+    let ancestorPath: string | undefined = path;
+    while (
+      ancestorPath !== undefined &&
+      ancestorPath.length >= channel.path.length &&
+      !cache.has(ancestorPath)
+    ) {
+      uncachedPaths.push(ancestorPath);
+      ancestorPath = parentPath(ancestorPath);
     }
-    let parent = current === undefined ? undefined : cache.get(current);
-    for (let name = uncachedPaths.pop(); name !== undefined; name = uncachedPaths.pop()) {
-      const previousAclId = this.#deletedAclIds.peek(name) ?? 0;
-      const { since: createdAtRevision, aclId: currentAclId } = this.#tree.accessAt(name) ?? {
+    let parent = ancestorPath === undefined ? undefined : cache.get(ancestorPath);
+    for (
+      let nodePath = uncachedPaths.pop();
+      nodePath !== undefined;
+      nodePath = uncachedPaths.pop()
+    ) {
+      const previousAclId = this.#deletedAclIds.peek(nodePath) ?? 0;
+      const { since: createdAtRevision, aclId: currentAclId } = this.#tree.accessAt(nodePath) ?? {
         since: 0,
         aclId: previousAclId,
       };
       parent = { parent, createdAtRevision, currentAclId, previousAclId };
-      cache.set(name, parent);
+      cache.set(nodePath, parent);
     }
     return parent;
   }
@@ -239,8 +247,17 @@ function redactEvent(session: SessionId, event: TreeEvent): TreeEvent {
   const { stat } = event;
   if (isOwnedBy(session, stat)) return event;
   const { type, path, revision, ordinal, cause, aclId, data, isHidden } = event;
-  const hidden = isHidden && { isHidden };
-  return { type, path, revision, ordinal, cause, aclId, ...hidden, ...redactToAddress(stat, data) };
+  const hiddenField = isHidden && { isHidden };
+  return {
+    type,
+    path,
+    revision,
+    ordinal,
+    cause,
+    aclId,
+    ...hiddenField,
+    ...redactToAddress(stat, data),
+  };
 }
 
 /** Redacts the stat of a node that the session does not own, leaving only its kind and owner. */

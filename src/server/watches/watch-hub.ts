@@ -68,22 +68,24 @@ export class WatchHub {
 
   /** Returns the number of watches on this member that see the service's instances. */
   subscribersOf(service: string): number {
-    const catalogWide = catalogAncestorPaths(service).reduce(
+    const catalogWideCount = catalogAncestorPaths(service).reduce(
       (sum, path) => sum + this.#catalogWatchCounts.get(path),
       0,
     );
-    return catalogWide + this.#countByService.get(service);
+    return catalogWideCount + this.#countByService.get(service);
   }
 
   /** Returns the distinct subscribers on this member that watch the service. */
   watchersOf(service: string): ReadonlySet<Subscriber> {
     const path = servicePath(service);
-    const direct = (['children', 'names', 'subtree'] as const).map(
+    const serviceTargets = (['children', 'names', 'subtree'] as const).map(
       (scope) => [scope, path] as const,
     );
-    const catalogWide = catalogAncestorPaths(service).map((above) => ['subtree', above] as const);
+    const catalogWideTargets = catalogAncestorPaths(service).map(
+      (ancestorPath) => ['subtree', ancestorPath] as const,
+    );
     const subscribers = new Set<Subscriber>();
-    for (const [scope, watchedPath] of [...direct, ...catalogWide])
+    for (const [scope, watchedPath] of [...serviceTargets, ...catalogWideTargets])
       for (const { subscriber } of this.#channels.get(scope, watchedPath)?.watches ?? [])
         if (!subscriber.isInternal) subscribers.add(subscriber);
     return subscribers;
@@ -126,10 +128,10 @@ export class WatchHub {
   publish(events: readonly TreeEvent[]): void {
     this.#aclFilter.recordDeletions(events);
     if (this.#channels.size === 0 || events.length === 0) return;
-    const touched: Channel[] = [];
-    for (const event of events) this.#channels.route(event, touched);
+    const matchedChannels: Channel[] = [];
+    for (const event of events) this.#channels.route(event, matchedChannels);
     let budget = this.#fanOutMax;
-    for (const channel of touched) {
+    for (const channel of matchedChannels) {
       const batch = { revision: events[0]!.revision, events: channel.pending };
       channel.pending = [];
       this.#hasPublished = true;
@@ -160,8 +162,8 @@ export class WatchHub {
   }
 
   #getOrCreateChannel({ path, scope }: WatchStart): Channel {
-    const existing = this.#channels.get(scope, path);
-    if (existing !== undefined) return existing;
+    const existingChannel = this.#channels.get(scope, path);
+    if (existingChannel !== undefined) return existingChannel;
     const key = channelKey(scope, path);
     const channel: Channel = { key, path, scope, watches: new Set(), pending: [] };
     this.#channels.add(channel);
@@ -185,19 +187,19 @@ export class WatchHub {
    */
   #deliver(channel: Channel, batch: EventBatch, budget: number): number {
     const isVisibleToAll = this.#aclFilter.isVisibleToAll(batch, channel);
-    let remaining = budget;
+    let remainingBudget = budget;
     for (const watch of channel.watches) {
       if (watch.position !== undefined) continue;
       const { subscriber } = watch;
       // A connection must receive events in revision order (contract W10). If it has a lagging
       // watch, this watch must lag too, so that they catch up together.
       const isBehind = subscriber.isBlocked || subscriber.laggingCount > 0;
-      if (isBehind || remaining === 0) {
+      if (isBehind || remainingBudget === 0) {
         markLagging(watch, asRevision(batch.revision - 1));
         if (!isBehind) subscriber.scheduleCatchUp();
         continue;
       }
-      remaining--;
+      remainingBudget--;
       const visibleBatch = isVisibleToAll ? batch : this.#aclFilter.filterBatch(batch, watch);
       if (visibleBatch === undefined) continue;
       // Flush the connection's completed responses first, because they reflect an older revision
@@ -205,14 +207,14 @@ export class WatchHub {
       subscriber.release();
       subscriber.push({ type: 'events', watch: watch.id, batch: visibleBatch });
     }
-    return remaining;
+    return remainingBudget;
   }
 }
 
 /** Returns the paths whose subtree contains all services of this service's namespace. */
 function catalogAncestorPaths(service: string): readonly string[] {
-  const services = parentPath(servicePath(service))!;
-  return [services, parentPath(services)!];
+  const servicesRootPath = parentPath(servicePath(service))!;
+  return [servicesRootPath, parentPath(servicesRootPath)!];
 }
 
 function watchesAllServices({ path, scope }: EventTarget): boolean {
@@ -278,17 +280,19 @@ class WatchCatchUp {
   }
 
   advance(subscriber: Subscriber): void {
-    const lagging = [...subscriber.watches.values()].filter(
+    const laggingWatches = [...subscriber.watches.values()].filter(
       ({ position }) => position !== undefined,
     );
-    for (const watch of lagging)
+    for (const watch of laggingWatches)
       if (watch.position! < this.#tree.compactRevision) this.#resync(watch);
     // A snapshot that has sent no page yet has no events to replay.
-    const replaying = lagging.filter(({ scan }) => scan === undefined || scan.cursor !== undefined);
-    if (replaying.length > 0) this.#replayHistory(subscriber, replaying);
+    const watchesToReplay = laggingWatches.filter(
+      ({ scan }) => scan === undefined || scan.cursor !== undefined,
+    );
+    if (watchesToReplay.length > 0) this.#replayHistory(subscriber, watchesToReplay);
     const { revision } = this.#tree;
-    if (replaying.some(({ position }) => position! < revision)) return;
-    for (const watch of lagging) {
+    if (watchesToReplay.some(({ position }) => position! < revision)) return;
+    for (const watch of laggingWatches) {
       if (watch.scan === undefined) markCaughtUp(watch);
       else if (subscriber.hasCapacity) this.#sendSnapshotPage(watch);
     }
@@ -316,17 +320,19 @@ class WatchCatchUp {
    * Sends the next page of missed events to a connection's lagging watches, starting at the oldest
    * revision that any of them still needs.
    */
-  #replayHistory(subscriber: Subscriber, replaying: readonly Watch[]): void {
-    const after = Math.min(...replaying.map(({ position }) => position!)) as Revision;
-    if (after === this.#tree.revision) return;
-    const page = this.#tree.since(after, () => true, BATCHES_PER_PAGE);
+  #replayHistory(subscriber: Subscriber, watchesToReplay: readonly Watch[]): void {
+    const oldestPosition = Math.min(
+      ...watchesToReplay.map(({ position }) => position!),
+    ) as Revision;
+    if (oldestPosition === this.#tree.revision) return;
+    const page = this.#tree.since(oldestPosition, () => true, BATCHES_PER_PAGE);
     assert(page !== 'compacted', 'watches behind the compact revision must have been resynced');
-    const groups = groupByChannel(replaying);
+    const groups = groupByChannel(watchesToReplay);
     // Request responses can be sent between the replayed events, in revision order, only if no
     // watch on this connection is receiving a snapshot.
     const isInOrder =
-      replaying.length === subscriber.laggingCount &&
-      replaying.every(({ scan }) => scan === undefined);
+      watchesToReplay.length === subscriber.laggingCount &&
+      watchesToReplay.every(({ scan }) => scan === undefined);
     let { through } = page;
     for (const batch of page.batches) {
       if (isInOrder) subscriber.releaseOlder(batch.revision);
@@ -339,15 +345,18 @@ class WatchCatchUp {
       through = batch.revision;
       break;
     }
-    for (const watch of replaying) if (watch.position! < through) watch.position = through;
+    for (const watch of watchesToReplay) if (watch.position! < through) watch.position = through;
   }
 
   #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): void {
-    const touched: ChannelGroup[] = [];
-    for (const event of batch.events) groups.route(event, touched);
-    for (const group of touched) {
-      const isAll = group.scope !== 'names' && group.pending.length === batch.events.length;
-      const groupBatch = isAll ? batch : { revision: batch.revision, events: group.pending };
+    const matchedGroups: ChannelGroup[] = [];
+    for (const event of batch.events) groups.route(event, matchedGroups);
+    for (const group of matchedGroups) {
+      const matchesWholeBatch =
+        group.scope !== 'names' && group.pending.length === batch.events.length;
+      const groupBatch = matchesWholeBatch
+        ? batch
+        : { revision: batch.revision, events: group.pending };
       group.pending = [];
       for (const watch of group.watches)
         if (watch.position! < batch.revision) this.#push(watch, groupBatch);
@@ -421,7 +430,7 @@ function filterUpToCursor(batch: EventBatch, cursor: string): EventBatch | undef
 function readPage(
   tree: Tree,
   channel: Channel,
-  after: string | undefined,
+  cursorPath: string | undefined,
   { identities, session }: Subscriber['binding'],
 ): SnapshotPage {
   const { path, scope } = channel;
@@ -441,16 +450,20 @@ function readPage(
     return toVisiblePage(tree, identities, node && { nodes: [node], more: false });
   }
   if (scope === 'subtree')
-    return toVisiblePage(tree, identities, tree.subtree(path, { ...limits, after }));
-  const readers = scope === 'names' ? undefined : identities;
+    return toVisiblePage(tree, identities, tree.subtree(path, { ...limits, after: cursorPath }));
+  const readerIdentities = scope === 'names' ? undefined : identities;
   const isSmall = (tree.get(path)?.stat.childCount ?? 0) <= PAGE_NODES_MAX;
-  if (after === undefined && isSmall) {
+  if (cursorPath === undefined && isSmall) {
     const allChildren = tree.children(path, { ...limits, order: 'creation' });
     if (allChildren === 'denied' || allChildren?.more !== true)
-      return toVisiblePage(tree, readers, allChildren);
+      return toVisiblePage(tree, readerIdentities, allChildren);
   }
-  const name = after === undefined ? undefined : lastPathSegment(after);
-  return toVisiblePage(tree, readers, tree.children(path, { ...limits, after: name }));
+  const cursorName = cursorPath === undefined ? undefined : lastPathSegment(cursorPath);
+  return toVisiblePage(
+    tree,
+    readerIdentities,
+    tree.children(path, { ...limits, after: cursorName }),
+  );
 }
 
 /**
@@ -509,23 +522,23 @@ class ChannelRouter<T extends EventTarget> {
    * Adds the event to the pending events of each watch channel that matches its path. A channel
    * that receives its first pending event is appended to `matchedChannels`.
    */
-  route(event: TreeEvent, touched: T[]): void {
+  route(event: TreeEvent, matchedChannels: T[]): void {
     const { path } = event;
     const parent = parentPath(path);
-    addPending(this.get('node', path), event, touched);
-    if (parent !== undefined) this.#routeToParent(parent, event, touched);
+    addPending(this.get('node', path), event, matchedChannels);
+    if (parent !== undefined) this.#routeToParent(parent, event, matchedChannels);
     for (const length of this.#subtreeRootLengths.keys())
       if (isAncestorPrefix(path, length))
-        addPending(this.get('subtree', path.slice(0, length)), event, touched);
+        addPending(this.get('subtree', path.slice(0, length)), event, matchedChannels);
   }
 
-  #routeToParent(parent: string, event: TreeEvent, touched: T[]): void {
-    addPending(this.get('children', parent), event, touched);
+  #routeToParent(parent: string, event: TreeEvent, matchedChannels: T[]): void {
+    addPending(this.get('children', parent), event, matchedChannels);
     const type = visibleEventType(event);
     if (type !== 'created' && type !== 'deleted') return;
     const target = this.get('names', parent);
     if (target !== undefined)
-      addPending(target, { ...event, stat: event.stat, data: NO_DATA }, touched);
+      addPending(target, { ...event, stat: event.stat, data: NO_DATA }, matchedChannels);
   }
 
   #countSubtreeRoot({ scope, path }: EventTarget, delta: 1 | -1): void {
@@ -548,9 +561,9 @@ function isAncestorPrefix(path: string, length: number): boolean {
 function addPending<T extends EventTarget>(
   target: T | undefined,
   event: TreeEvent,
-  touched: T[],
+  matchedChannels: T[],
 ): void {
   if (target === undefined) return;
-  if (target.pending.length === 0) touched.push(target);
+  if (target.pending.length === 0) matchedChannels.push(target);
   target.pending.push(event);
 }

@@ -178,16 +178,16 @@ export class OriginQueue {
     // because many small batches would each cost a replication round.
     if (this.#bytes < windowBytes) this.#seal();
     const toSend: NumberedBatch[] = [];
-    let inFlight = 0;
+    let inFlightBytes = 0;
     for (const numberedBatch of this.#batches) {
       const { first, batch } = numberedBatch;
-      const end = first + batch.count - 1;
-      if (inFlight > 0 && inFlight + batch.bytes.length > windowBytes) break;
-      inFlight += batch.bytes.length;
-      if (end <= this.#sent) continue;
+      const lastNumberInBatch = first + batch.count - 1;
+      if (inFlightBytes > 0 && inFlightBytes + batch.bytes.length > windowBytes) break;
+      inFlightBytes += batch.bytes.length;
+      if (lastNumberInBatch <= this.#sent) continue;
       const skip = Math.max(0, this.#sent + 1 - first);
       toSend.push({ first: first + skip, batch: dropFirst(batch, skip) });
-      this.#sent = end;
+      this.#sent = lastNumberInBatch;
     }
     return toSend;
   }
@@ -204,12 +204,12 @@ export class OriginQueue {
    * Records that the write with this request number was applied, and returns the pending client
    * request that it belongs to.
    */
-  markApplied(number: number): Slot {
-    assert(number === this.#applied + 1, "this member's requests must be applied in order");
+  markApplied(requestNumber: number): Slot {
+    assert(requestNumber === this.#applied + 1, "this member's requests must be applied in order");
     const slot = this.#slots.shift();
     assert(slot !== undefined, 'an applied request must have a slot');
-    this.#applied = number;
-    this.#sent = Math.max(this.#sent, number);
+    this.#applied = requestNumber;
+    this.#sent = Math.max(this.#sent, requestNumber);
     this.#dropApplied();
     return slot;
   }
@@ -220,14 +220,14 @@ export class OriginQueue {
    */
   takeOverdue(nowMs: number): Slot[] {
     if (nowMs < this.#earliestDeadlineMs) return [];
-    const overdue: Slot[] = [];
+    const overdueRequests: Slot[] = [];
     this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const slot of this.#slots) {
       if (slot.done !== undefined) continue;
-      if (slot.deadlineMs <= nowMs) overdue.push(slot);
+      if (slot.deadlineMs <= nowMs) overdueRequests.push(slot);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
-    return overdue;
+    return overdueRequests;
   }
 
   #seal(): void {
@@ -238,9 +238,13 @@ export class OriginQueue {
   }
 
   #dropApplied(): void {
-    const head = this.#batches[0];
-    if (head === undefined || head.first + head.batch.count - 1 > this.#applied) return;
-    this.#bytes -= head.batch.bytes.length;
+    const oldestBatch = this.#batches[0];
+    if (
+      oldestBatch === undefined ||
+      oldestBatch.first + oldestBatch.batch.count - 1 > this.#applied
+    )
+      return;
+    this.#bytes -= oldestBatch.batch.bytes.length;
     this.#batches.shift();
   }
 }
@@ -300,10 +304,10 @@ export class ForwardAcceptor {
   open(): readonly (readonly [MemberId, ForwardReply])[] {
     this.#progress = new Map();
     this.#isOpen = true;
-    const early = this.#early;
+    const bufferedByMember = this.#early;
     this.#early = new Map();
     const replies: (readonly [MemberId, ForwardReply])[] = [];
-    for (const [from, { forwards }] of early) {
+    for (const [from, { forwards }] of bufferedByMember) {
       for (const forward of forwards) {
         const reply = this.accept(from, forward);
         if (reply !== undefined) replies.push([from, reply]);
@@ -324,18 +328,22 @@ export class ForwardAcceptor {
    */
   #bufferEarly(from: MemberId, forward: Forward): void {
     const { boot, first, batch } = forward;
-    const early = this.#early.get(from) ?? { forwards: [], bytes: 0 };
-    this.#early.set(from, early);
-    const { forwards } = early;
-    for (let last = forwards.at(-1); last !== undefined; last = forwards.at(-1)) {
-      if (last.boot > boot) return;
-      if (last.boot === boot && last.first < first) break;
+    const memberBuffer = this.#early.get(from) ?? { forwards: [], bytes: 0 };
+    this.#early.set(from, memberBuffer);
+    const { forwards } = memberBuffer;
+    for (
+      let lastBuffered = forwards.at(-1);
+      lastBuffered !== undefined;
+      lastBuffered = forwards.at(-1)
+    ) {
+      if (lastBuffered.boot > boot) return;
+      if (lastBuffered.boot === boot && lastBuffered.first < first) break;
       forwards.pop();
-      early.bytes -= last.batch.bytes.length;
+      memberBuffer.bytes -= lastBuffered.batch.bytes.length;
     }
-    if (early.bytes + batch.bytes.length > EARLY_FORWARDS_BYTES_MAX) return;
+    if (memberBuffer.bytes + batch.bytes.length > EARLY_FORWARDS_BYTES_MAX) return;
     forwards.push(forward);
-    early.bytes += batch.bytes.length;
+    memberBuffer.bytes += batch.bytes.length;
   }
 
   /**
@@ -348,9 +356,9 @@ export class ForwardAcceptor {
       return undefined;
     }
     const { boot, first, batch } = forward;
-    const current = this.#getProgress(from, boot);
-    if (current === undefined) return undefined;
-    const { next, isRejected } = current;
+    const senderProgress = this.#getProgress(from, boot);
+    if (senderProgress === undefined) return undefined;
+    const { next, isRejected } = senderProgress;
     if (first > next)
       return isRejected ? undefined : { type: 'forwardReply', boot, next, accepting: true };
     const skip = next - first;
@@ -370,9 +378,9 @@ export class ForwardAcceptor {
    * `boot`), or undefined if the member has restarted since.
    */
   #getProgress(from: MemberId, boot: number): OriginProgress | undefined {
-    const current = this.#progress.get(from);
-    if (current !== undefined && current.boot > boot) return undefined;
-    if (current?.boot === boot) return current;
+    const senderProgress = this.#progress.get(from);
+    if (senderProgress !== undefined && senderProgress.boot > boot) return undefined;
+    if (senderProgress?.boot === boot) return senderProgress;
     return { boot, next: this.#deps.appliedNumber(from, boot) + 1, isRejected: false };
   }
 }
@@ -543,15 +551,15 @@ export class WriteAdmission {
 
   /** Returns the unfinished requests whose deadline has passed. */
   takeOverdue(nowMs: number): Slot[] {
-    const overdue = this.#queue.takeOverdue(nowMs);
-    if (nowMs < this.#earliestDeadlineMs) return overdue;
+    const overdueRequests = this.#queue.takeOverdue(nowMs);
+    if (nowMs < this.#earliestDeadlineMs) return overdueRequests;
     this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const { slot } of this.#fairQueue) {
       if (slot.done !== undefined) continue;
-      if (slot.deadlineMs <= nowMs) overdue.push(slot);
+      if (slot.deadlineMs <= nowMs) overdueRequests.push(slot);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
-    return overdue;
+    return overdueRequests;
   }
 
   readonly #hasCapacityFor = (quotaKey: string): boolean =>
@@ -639,10 +647,10 @@ class InFlightBytes {
   add(quotaKey: string, bytes: number): void {
     const { last } = this.#queue;
     const { length } = this.#groups;
-    const newest = length === 0 ? undefined : this.#groups.at(length - 1);
-    if (newest?.quotaKey === quotaKey && newest.bytes < GROUP_BYTES) {
-      newest.last = last;
-      newest.bytes += bytes;
+    const newestGroup = length === 0 ? undefined : this.#groups.at(length - 1);
+    if (newestGroup?.quotaKey === quotaKey && newestGroup.bytes < GROUP_BYTES) {
+      newestGroup.last = last;
+      newestGroup.bytes += bytes;
     } else this.#groups.push({ quotaKey, last, bytes });
     this.#bytes.add(quotaKey, bytes);
   }

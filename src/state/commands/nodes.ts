@@ -42,18 +42,18 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
   if (parent === undefined) return rejected('NO_PARENT', body.path);
   if (!context.hasPermission(CREATE, parent)) return rejected('DENIED', body.path);
   const path = body.sequential ? body.path + formatSequenceSuffix(parent.createCount) : body.path;
-  const existing = nodes.get(path);
-  if (existing !== undefined && !replacesSuspect(body, existing, context))
+  const existingNode = nodes.get(path);
+  if (existingNode !== undefined && !replacesSuspect(body, existingNode, context))
     return rejected('NODE_EXISTS', path);
   if (parent.kind === 'ephemeral') return rejected('NO_CHILDREN_FOR_EPHEMERALS', path);
   const isEphemeral = body.nodeKind === 'ephemeral';
   if (isEphemeral && context.session === undefined) return rejected('NO_SESSION', path);
   const rejection =
-    existing === undefined
+    existingNode === undefined
       ? checkCreateQuota(path, body, context)
-      : context.checkQuota(path, body.data.length - existing.dataLength);
+      : context.checkQuota(path, body.data.length - existingNode.dataLength);
   if (rejection !== undefined) return rejection;
-  if (existing !== undefined) context.delete(existing, 'takeover');
+  if (existingNode !== undefined) context.delete(existingNode, 'takeover');
   const stat = context.create(parent, {
     path,
     data: body.data,
@@ -82,10 +82,10 @@ function checkCreateQuota(
  */
 function replacesSuspect(
   { nodeKind }: Create,
-  existing: NodeRecord,
+  existingNode: NodeRecord,
   { state, session }: ApplyContext,
 ): boolean {
-  const placeholderKind = state.ownerOf(existing)?.placeholderKind;
+  const placeholderKind = state.ownerOf(existingNode)?.placeholderKind;
   if (placeholderKind !== 'restore') return placeholderKind === 'loss';
   return nodeKind === 'ephemeral' && session !== undefined;
 }
@@ -127,10 +127,12 @@ export function applyDelete(body: Delete, context: ApplyContext): DeletedOutcome
   if (node.childCount > 0) {
     // ZooKeeper clients cannot see timed-out instances. If those are the node's only children, it
     // looks empty to the client, so delete them along with it.
-    const hidden = context.envelope.hidesSuspects ? context.state.hidden.childrenOf(path) : [];
-    if (node.childCount > hidden.length) return rejected('NOT_EMPTY', path);
-    hidden.sort((a, b) => comparePaths(a.path, b.path));
-    for (const child of hidden) context.delete(child, 'client');
+    const hiddenChildren = context.envelope.hidesSuspects
+      ? context.state.hidden.childrenOf(path)
+      : [];
+    if (node.childCount > hiddenChildren.length) return rejected('NOT_EMPTY', path);
+    hiddenChildren.sort((a, b) => comparePaths(a.path, b.path));
+    for (const child of hiddenChildren) context.delete(child, 'client');
   }
   context.delete(node, 'client');
   return { type: 'deleted' };
@@ -151,8 +153,8 @@ export function applyDeleteTree(
   const rejection = checkSubtreeSize(subtreeRoot);
   if (rejection !== undefined) return rejection;
   const nodes = listSubtree(subtreeRoot);
-  const denied = nodes.find((node) => !context.hasPermission(DELETE, node.parent!));
-  if (denied !== undefined) return rejected('DENIED', denied.path);
+  const deniedNode = nodes.find((node) => !context.hasPermission(DELETE, node.parent!));
+  if (deniedNode !== undefined) return rejected('DENIED', deniedNode.path);
   context.author = by ?? NO_AUTHOR;
   for (let i = nodes.length - 1; i >= 0; i--) context.delete(nodes[i]!, 'client');
   return { type: 'removed', nodes: nodes.length };
@@ -172,12 +174,12 @@ export function checkSubtreeSize(subtreeRoot: NodeRecord): RejectedOutcome | und
 /** Lists a subtree depth-first, with parents before children and siblings in name order. */
 export function listSubtree(subtreeRoot: NodeRecord): NodeRecord[] {
   const nodes: NodeRecord[] = [];
-  const pending = [subtreeRoot];
-  for (let node = pending.pop(); node !== undefined; node = pending.pop()) {
+  const pendingNodes = [subtreeRoot];
+  for (let node = pendingNodes.pop(); node !== undefined; node = pendingNodes.pop()) {
     nodes.push(node);
     const children: NodeRecord[] = [];
     node.children?.appendTo(children);
-    for (let i = children.length - 1; i >= 0; i--) pending.push(children[i]!);
+    for (let i = children.length - 1; i >= 0; i--) pendingNodes.push(children[i]!);
   }
   return nodes;
 }

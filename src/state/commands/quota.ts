@@ -13,23 +13,26 @@ export function applySetQuota(
   context: ApplyContext,
 ): DoneOutcome | RejectedOutcome {
   const { path, limits } = body;
-  const existing = context.state.quotas.get(path);
+  const existingQuota = context.state.quotas.get(path);
   const isRemoval = limits.nodes === 0 && limits.bytes === 0;
-  if (existing === undefined && isRemoval) return DONE;
+  if (existingQuota === undefined && isRemoval) return DONE;
   const rejection =
-    existing === undefined ? addQuota(body, context) : updateQuota(existing, body, context);
+    existingQuota === undefined
+      ? addQuota(body, context)
+      : updateQuota(existingQuota, body, context);
   if (rejection !== undefined) return rejection;
   context.audit('quota', path, body);
   return DONE;
 }
 
 function updateQuota(
-  existing: QuotaRecord,
+  existingQuota: QuotaRecord,
   { limits }: SetQuota,
   context: ApplyContext,
 ): undefined {
-  if (limits.nodes === 0 && limits.bytes === 0) context.state.quotas.removeAt(existing.row.path);
-  else context.state.quotas.updateLimits(existing, limits);
+  if (limits.nodes === 0 && limits.bytes === 0)
+    context.state.quotas.removeAt(existingQuota.row.path);
+  else context.state.quotas.updateLimits(existingQuota, limits);
 }
 
 function addQuota({ path, limits }: SetQuota, context: ApplyContext): RejectedOutcome | undefined {

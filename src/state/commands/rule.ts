@@ -20,14 +20,14 @@ import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 const TOKEN_IDENTITY_PREFIX = 'token:';
 
 export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
-  const resolved = resolveRule(body, context);
-  if ('type' in resolved) return resolved;
-  const { name, rule } = resolved;
+  const resolvedRule = resolveRule(body, context);
+  if ('type' in resolvedRule) return resolvedRule;
+  const { name, rule } = resolvedRule;
   const rejection =
     checkRule({ name, rule }, context) ?? checkAdminLockout({ name, rule }, context);
   if (rejection !== undefined) return rejection;
-  const stored = rule.kind === 'token' ? withResetRevision(name, rule, context) : rule;
-  context.state.rbac.set(context.root, { name, rule: stored });
+  const ruleToStore = rule.kind === 'token' ? withResetRevision(name, rule, context) : rule;
+  context.state.rbac.set(context.root, { name, rule: ruleToStore });
   context.audit('access', formatAuditSubject(rule, name), body);
   return DONE;
 }
@@ -71,13 +71,13 @@ export function resolveRule(
   if (rule.kind === 'token')
     return { name, rule: withPreviousSecret(rule, state.rbac.getLocalToken(root, name)) };
   if (rule.kind !== 'holder' || token === undefined) return { name, rule };
-  const existing = state.rbac.token(name.slice(TOKEN_IDENTITY_PREFIX.length));
-  if (existing === undefined)
+  const existingToken = state.rbac.token(name.slice(TOKEN_IDENTITY_PREFIX.length));
+  if (existingToken === undefined)
     return rejected(
       'INVALID_ARGUMENT',
       `token "${token}" does not exist: create it with these roles`,
     );
-  return { name: token, rule: { ...existing, roles: rule.roles } };
+  return { name: token, rule: { ...existingToken, roles: rule.roles } };
 }
 
 /**
@@ -87,16 +87,16 @@ export function resolveRule(
  */
 function withPreviousSecret(
   { previous, ...rule }: TokenRule,
-  existing: TokenRule | undefined,
+  existingToken: TokenRule | undefined,
 ): TokenRule {
-  if (previous === undefined || existing === undefined) return rule;
-  if (existing.hash === rule.hash)
-    return { ...rule, ...(existing.previous && { previous: existing.previous }) };
+  if (previous === undefined || existingToken === undefined) return rule;
+  if (existingToken.hash === rule.hash)
+    return { ...rule, ...(existingToken.previous && { previous: existingToken.previous }) };
   const expiresAt =
-    existing.expiresAt === 0
+    existingToken.expiresAt === 0
       ? previous.expiresAt
-      : Math.min(previous.expiresAt, existing.expiresAt);
-  return { ...rule, previous: { hash: existing.hash, expiresAt } };
+      : Math.min(previous.expiresAt, existingToken.expiresAt);
+  return { ...rule, previous: { hash: existingToken.hash, expiresAt } };
 }
 
 /**
@@ -106,11 +106,11 @@ function withPreviousSecret(
  */
 function withResetRevision(name: string, rule: TokenRule, context: ApplyContext): TokenRule {
   const { rbac } = context.state;
-  const existing = rbac.getLocalToken(context.root, name);
-  if (existing === undefined) return rule;
-  const isReset = existing.hash !== rule.hash && rule.previous === undefined;
+  const existingToken = rbac.getLocalToken(context.root, name);
+  if (existingToken === undefined) return rule;
+  const isReset = existingToken.hash !== rule.hash && rule.previous === undefined;
   const resetRevision =
-    isReset && rbac.mode === 'enforce' ? context.revision : existing.resetRevision;
+    isReset && rbac.mode === 'enforce' ? context.revision : existingToken.resetRevision;
   return resetRevision === undefined ? rule : { ...rule, resetRevision };
 }
 

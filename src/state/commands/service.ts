@@ -23,15 +23,15 @@ export function checkCreatePath(
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { nodes } = context.state;
-  const missing = paths.filter((path) => nodes.get(path) === undefined);
+  const missingPaths = paths.filter((path) => nodes.get(path) === undefined);
   const nearestAncestor = nodes.get(
-    paths[paths.length - missing.length - 1] ?? extractNamespaceRoot(paths[0]!),
+    paths[paths.length - missingPaths.length - 1] ?? extractNamespaceRoot(paths[0]!),
   )!;
   if (nearestAncestor.kind === 'ephemeral')
     return rejected('NO_CHILDREN_FOR_EPHEMERALS', nearestAncestor.path);
   if (!context.hasPermission(CREATE, nearestAncestor))
     return rejected('DENIED', nearestAncestor.path);
-  return context.hasQuotas ? context.checkQuotaForCreate(missing, bytes) : undefined;
+  return context.hasQuotas ? context.checkQuotaForCreate(missingPaths, bytes) : undefined;
 }
 
 /**

@@ -31,8 +31,8 @@ import { timeOutSession } from './suspects.js';
 
 /** Opens a session. A repeated open finds the existing session by its secret and attaches to it. */
 export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {
-  const existing = context.state.sessions.findBySecret(body.secretHash);
-  if (existing !== undefined) return reopenSession(existing, body, context);
+  const existingSession = context.state.sessions.findBySecret(body.secretHash);
+  if (existingSession !== undefined) return reopenSession(existingSession, body, context);
   const session = new SessionRecord({
     id: asSessionId(context.revision),
     secretHash: new Uint8Array(body.secretHash),
@@ -58,15 +58,15 @@ export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {
  * Attaches to an existing session and updates its timeout and grace period to the requested values.
  */
 function reopenSession(
-  existing: SessionRecord,
+  existingSession: SessionRecord,
   { timeoutMs, graceMs }: OpenSession,
   context: ApplyContext,
 ): Outcome {
-  if (!isInRequestNamespace(existing, context)) return rejected('WRONG_SECRET', '');
-  context.state.tracker.touch(existing);
-  existing.timeoutMs = timeoutMs;
-  existing.graceMs = graceMs;
-  return attach(existing, context);
+  if (!isInRequestNamespace(existingSession, context)) return rejected('WRONG_SECRET', '');
+  context.state.tracker.touch(existingSession);
+  existingSession.timeoutMs = timeoutMs;
+  existingSession.graceMs = graceMs;
+  return attach(existingSession, context);
 }
 
 export function applyAttach(body: AttachSession, context: ApplyContext): Outcome {

@@ -239,9 +239,9 @@ export function applyDropSuspects(
   const placeholderNodes = instances.filter(
     (node) => state.ownerOf(node)?.placeholderKind !== undefined,
   );
-  const nodes = new Set([...placeholderNodes, ...rows].map((suspect) => suspect.path)).size;
-  if (nodes > 0) context.audit('deregister', body.service, body);
+  const removedCount = new Set([...placeholderNodes, ...rows].map((suspect) => suspect.path)).size;
+  if (removedCount > 0) context.audit('deregister', body.service, body);
   for (const node of placeholderNodes) context.delete(node, 'operator');
   for (const row of rows) endSuspect(row, context);
-  return { type: 'removed', nodes };
+  return { type: 'removed', nodes: removedCount };
 }

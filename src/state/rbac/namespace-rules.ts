@@ -103,8 +103,8 @@ export class NamespaceRules {
       ...(this.rule('holder', identity)?.roles ?? []),
       ...this.#findRolesByPrefix(identity),
     ];
-    const colon = identity.indexOf(':');
-    const [scheme, id] = [identity.slice(0, colon), identity.slice(colon + 1)];
+    const colonIndex = identity.indexOf(':');
+    const [scheme, id] = [identity.slice(0, colonIndex), identity.slice(colonIndex + 1)];
     if (scheme === 'token') roles.push(...this.#findTokenRoles(id));
     if (scheme === 'ip') roles.push(...this.#findRolesByAddress(id));
     return roles;

@@ -119,9 +119,9 @@ export class RbacPolicy {
    * namespace, as in "staging/ci".
    */
   token(name: string): TokenRule | undefined {
-    const slash = name.indexOf('/');
-    const root = slash < 0 ? ROOT : toNamespaceRoot(name.slice(0, slash));
-    return this.#getNamespaceRules(root).rule('token', name.slice(slash + 1));
+    const slashIndex = name.indexOf('/');
+    const root = slashIndex < 0 ? ROOT : toNamespaceRoot(name.slice(0, slashIndex));
+    return this.#getNamespaceRules(root).rule('token', name.slice(slashIndex + 1));
   }
 
   /** Looks up a token rule by its unprefixed name within a namespace. */
@@ -155,9 +155,9 @@ export class RbacPolicy {
    * there is none.
    */
   nextTokenExpiry(time: number): number {
-    const unexpired = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
-    return unexpired.reduce(
-      (next, { rule }) => Math.min(next, rule.expiresAt),
+    const unexpiredTokens = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
+    return unexpiredTokens.reduce(
+      (earliestExpiry, { rule }) => Math.min(earliestExpiry, rule.expiresAt),
       Number.POSITIVE_INFINITY,
     );
   }
@@ -357,8 +357,8 @@ export class RbacPolicy {
 
   #getGrants(identities: readonly string[], root: string): readonly ResolvedGrant[] {
     const key = root === ROOT ? identities.join('\n') : [root, ...identities].join('\n');
-    const cached = this.#grantCache.get(key);
-    if (cached !== undefined) return cached;
+    const cachedGrants = this.#grantCache.get(key);
+    if (cachedGrants !== undefined) return cachedGrants;
     if (this.#grantCache.size >= PERMISSION_CACHE_ENTRIES_MAX) this.#grantCache.clear();
     const grants = [ANONYMOUS_IDENTITY, ...identities]
       .filter((identity) => isIdentityValidIn(root, identity) && this.#isTrusted(identity))

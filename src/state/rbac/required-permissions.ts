@@ -62,9 +62,9 @@ export function authorizeRegister(
  * than a permission error.
  */
 function displacesStatic(body: Register, { state }: ApplyContext): boolean {
-  const existing = state.nodes.get(instancePath(body.service, body.id));
-  if (existing === undefined || existing.owner !== NO_SESSION) return false;
-  return body.takeover || hasAddress(existing, body);
+  const existingNode = state.nodes.get(instancePath(body.service, body.id));
+  if (existingNode === undefined || existingNode.owner !== NO_SESSION) return false;
+  return body.takeover || hasAddress(existingNode, body);
 }
 
 /**

@@ -144,10 +144,15 @@ function simulateRuleChange(state: TreeState, root: string, change: RuleChange):
     const { ruleKind, name } = resolveRuleRemoval(change, root);
     return state.rbac.withRuleChanged(root, ruleKind, name);
   }
-  const resolved = resolveRule(change, { root, state });
+  const resolvedRule = resolveRule(change, { root, state });
   // The change would be rejected and have no effect.
-  if ('type' in resolved) return state.rbac;
-  return state.rbac.withRuleChanged(root, resolved.rule.kind, resolved.name, resolved.rule);
+  if ('type' in resolvedRule) return state.rbac;
+  return state.rbac.withRuleChanged(
+    root,
+    resolvedRule.rule.kind,
+    resolvedRule.name,
+    resolvedRule.rule,
+  );
 }
 
 function formatServiceName({ path }: NodeRecord): string {

@@ -98,11 +98,11 @@ async function readBlock(file: DiskFile, block: BlockHandle): Promise<Uint8Array
 }
 
 function* concatBlocks(
-  first: Iterable<BlockHandle>,
-  second: Iterable<BlockHandle>,
+  firstBlocks: Iterable<BlockHandle>,
+  secondBlocks: Iterable<BlockHandle>,
 ): Generator<BlockHandle> {
-  yield* first;
-  yield* second;
+  yield* firstBlocks;
+  yield* secondBlocks;
 }
 
 /**
@@ -200,8 +200,9 @@ function blockEndOffset(block: BlockHandle): number {
  * Throws `DecodeError`.
  */
 export function readFooter(footer: Uint8Array, start: number): Footer {
-  const magic = new ByteReader(footer, MAGIC_OFFSET);
-  if (magic.u32() !== MAGIC[0] || magic.u32() !== MAGIC[1]) magic.fail('the footer is damaged');
+  const magicReader = new ByteReader(footer, MAGIC_OFFSET);
+  if (magicReader.u32() !== MAGIC[0] || magicReader.u32() !== MAGIC[1])
+    magicReader.fail('the footer is damaged');
   const reader = new ByteReader(footer, 0, MAGIC_OFFSET);
   const metaindex = readBlockHandle(reader);
   const index = readBlockHandle(reader);

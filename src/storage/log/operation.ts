@@ -240,32 +240,32 @@ export class LogExtent {
     }
   }
 
-  #truncate(from: Index): string | undefined {
-    if (from <= this.#base.index)
-      return `truncation from index ${from} is at or before the log base`;
-    if (from > this.#lastIndex + 1)
-      return `truncation from index ${from} is past the end of the log`;
-    while (this.#spans.length > 0 && this.#spans.at(-1)!.first >= from) this.#spans.pop();
+  #truncate(fromIndex: Index): string | undefined {
+    if (fromIndex <= this.#base.index)
+      return `truncation from index ${fromIndex} is at or before the log base`;
+    if (fromIndex > this.#lastIndex + 1)
+      return `truncation from index ${fromIndex} is past the end of the log`;
+    while (this.#spans.length > 0 && this.#spans.at(-1)!.first >= fromIndex) this.#spans.pop();
     const span = this.#spans.at(-1);
-    if (span !== undefined) span.last = from - 1;
-    this.#lastIndex = asIndex(from - 1);
-    this.#lastTerm = this.#termAt(from - 1) ?? NO_TERM;
-    this.#firstAvailableIndex = Math.min(this.#firstAvailableIndex, from);
+    if (span !== undefined) span.last = fromIndex - 1;
+    this.#lastIndex = asIndex(fromIndex - 1);
+    this.#lastTerm = this.#termAt(fromIndex - 1) ?? NO_TERM;
+    this.#firstAvailableIndex = Math.min(this.#firstAvailableIndex, fromIndex);
     return undefined;
   }
 
-  #append(run: LogBatch): string | undefined {
-    if (run.first !== this.#lastIndex + 1) {
-      return `batch starting at index ${run.first} does not follow last index ${this.#lastIndex}`;
+  #append(logBatch: LogBatch): string | undefined {
+    if (logBatch.first !== this.#lastIndex + 1) {
+      return `batch starting at index ${logBatch.first} does not follow last index ${this.#lastIndex}`;
     }
-    if (run.term < this.#lastTerm)
-      return `batch of term ${run.term} follows higher term ${this.#lastTerm}`;
-    const last = asIndex(run.first + run.count - 1);
+    if (logBatch.term < this.#lastTerm)
+      return `batch of term ${logBatch.term} follows higher term ${this.#lastTerm}`;
+    const batchLastIndex = asIndex(logBatch.first + logBatch.count - 1);
     const span = this.#spans.at(-1);
-    if (span?.term === run.term) span.last = last;
-    else this.#spans.push({ first: run.first, last, term: run.term });
-    this.#lastIndex = last;
-    this.#lastTerm = run.term;
+    if (span?.term === logBatch.term) span.last = batchLastIndex;
+    else this.#spans.push({ first: logBatch.first, last: batchLastIndex, term: logBatch.term });
+    this.#lastIndex = batchLastIndex;
+    this.#lastTerm = logBatch.term;
     return undefined;
   }
 
@@ -347,20 +347,20 @@ export class LogReplay {
    * batch is sliced to start right after that snapshot.
    */
   takeRuns(): LogBatch[] {
-    const first = this.extent.position.base.index + 1;
-    const runs = this.#runs.filter((run) => run.first + run.count > first);
+    const firstIndex = this.extent.position.base.index + 1;
+    const batches = this.#runs.filter((run) => run.first + run.count > firstIndex);
     this.#runs = [];
-    if (runs.length > 0 && runs[0]!.first < first) {
-      runs[0] = sliceLogBatch(runs[0]!, first - runs[0]!.first, runs[0]!.count);
+    if (batches.length > 0 && batches[0]!.first < firstIndex) {
+      batches[0] = sliceLogBatch(batches[0]!, firstIndex - batches[0]!.first, batches[0]!.count);
     }
-    return runs;
+    return batches;
   }
 
   #truncateFrom(index: number): void {
     while (this.#runs.length > 0 && this.#runs.at(-1)!.first >= index) this.#runs.pop();
-    const run = this.#runs.at(-1);
-    if (run !== undefined && run.first + run.count > index) {
-      this.#runs[this.#runs.length - 1] = sliceLogBatch(run, 0, index - run.first);
+    const lastBatch = this.#runs.at(-1);
+    if (lastBatch !== undefined && lastBatch.first + lastBatch.count > index) {
+      this.#runs[this.#runs.length - 1] = sliceLogBatch(lastBatch, 0, index - lastBatch.first);
     }
   }
 }
@@ -369,13 +369,13 @@ export class LogReplay {
  * Returns entries `start` (inclusive) to `end` (exclusive) of a log batch as a new batch that
  * shares the same bytes.
  */
-function sliceLogBatch(run: LogBatch, start: number, end: number): LogBatch {
-  const from = run.offsets[start]!;
+function sliceLogBatch(logBatch: LogBatch, start: number, end: number): LogBatch {
+  const startOffset = logBatch.offsets[start]!;
   return {
-    ...run,
-    first: asIndex(run.first + start),
+    ...logBatch,
+    first: asIndex(logBatch.first + start),
     count: end - start,
-    offsets: run.offsets.slice(start, end + 1).map((offset) => offset - from),
-    bytes: run.bytes.subarray(from, run.offsets[end]!),
+    offsets: logBatch.offsets.slice(start, end + 1).map((offset) => offset - startOffset),
+    bytes: logBatch.bytes.subarray(startOffset, logBatch.offsets[end]!),
   };
 }

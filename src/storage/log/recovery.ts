@@ -59,26 +59,28 @@ export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<
   const existingSegments = await listSegments(disk);
   const quarantine = await readQuarantine(disk, (existingSegments.at(-1) ?? 0) + 1);
   if (quarantine !== undefined) await moveDamagedSegments(disk, quarantine.firstSegment);
-  const numbers = existingSegments.filter((number) => number >= (quarantine?.firstSegment ?? 0));
+  const segmentNumbers = existingSegments.filter(
+    (number) => number >= (quarantine?.firstSegment ?? 0),
+  );
   const wasCreated = await checkMarker(disk);
-  const loaded = await loadSegments(disk, numbers, {
+  const loadResult = await loadSegments(disk, segmentNumbers, {
     owner: options.owner,
     mayBeFresh: quarantine !== undefined || !wasCreated,
   });
-  if ('damage' in loaded) return enterQuarantine(disk, options, { ...loaded, quarantine });
-  if (loaded.segments.length === 0) return createEmptyLog(disk, options, quarantine);
-  return continueLog(disk, options, { loaded, numbers, quarantine });
+  if ('damage' in loadResult) return enterQuarantine(disk, options, { ...loadResult, quarantine });
+  if (loadResult.segments.length === 0) return createEmptyLog(disk, options, quarantine);
+  return continueLog(disk, options, { loaded: loadResult, numbers: segmentNumbers, quarantine });
 }
 
 async function listSegments(disk: Disk): Promise<number[]> {
-  const numbers = (await disk.list()).map(parseSegmentName);
-  return numbers.filter((number) => number !== undefined).sort((a, b) => a - b);
+  const segmentNumbers = (await disk.list()).map(parseSegmentName);
+  return segmentNumbers.filter((number) => number !== undefined).sort((a, b) => a - b);
 }
 
 async function checkMarker(disk: Disk): Promise<boolean> {
-  const stored = await readStoredJson(disk, MARKER_FILE);
-  if (stored.type !== 'value') return stored.type === 'damaged';
-  const formatVersion = getCountField(stored.value, 'formatVersion');
+  const storedJson = await readStoredJson(disk, MARKER_FILE);
+  if (storedJson.type !== 'value') return storedJson.type === 'damaged';
+  const formatVersion = getCountField(storedJson.value, 'formatVersion');
   if (formatVersion !== LOG_FORMAT_VERSION) {
     throw new RollcallError(
       'NEWER_VERSION',
@@ -91,29 +93,29 @@ async function checkMarker(disk: Disk): Promise<boolean> {
 async function continueLog(
   disk: Disk,
   options: RecoveryOptions,
-  scanned: {
+  scanResult: {
     readonly loaded: LoadedLog;
     readonly numbers: readonly number[];
     readonly quarantine: Quarantine | undefined;
   },
 ): Promise<RecoveredLog> {
-  const { segments, replay } = scanned.loaded;
-  const last = segments.at(-1)!;
-  await removeUnfinishedSegment(disk, last.scan.tail.number + 1);
-  const current = await openTail(disk, last, options.allocateBytes);
+  const { segments, replay } = scanResult.loaded;
+  const lastSegment = segments.at(-1)!;
+  await removeUnfinishedSegment(disk, lastSegment.scan.tail.number + 1);
+  const segmentWriter = await openTail(disk, lastSegment, options.allocateBytes);
   await sealPreviousSegment(disk, segments.at(-2), options.allocateBytes);
   await writeMarker(disk);
-  const obsoleteSegments = scanned.numbers
+  const obsoleteSegments = scanResult.numbers
     .filter((number) => number < segments[0]!.closed.number)
     .map((number) => ({ number, bytes: 0, lastIndex: NO_INDEX }));
   return {
     extent: replay!.extent,
     runs: replay!.takeRuns(),
-    hardState: last.scan.hardState!,
+    hardState: lastSegment.scan.hardState!,
     closed: [...obsoleteSegments, ...segments.slice(0, -1).map((segment) => segment.closed)],
-    current,
-    quarantine: scanned.quarantine,
-    cutBytes: last.scan.verdict.type === 'torn' ? last.scan.verdict.cutBytes : 0,
+    current: segmentWriter,
+    quarantine: scanResult.quarantine,
+    cutBytes: lastSegment.scan.verdict.type === 'torn' ? lastSegment.scan.verdict.cutBytes : 0,
   };
 }
 
@@ -148,15 +150,15 @@ async function sealPreviousSegment(
  */
 async function openTail(
   disk: Disk,
-  last: LoadedSegment,
+  lastSegment: LoadedSegment,
   allocateBytes: number,
 ): Promise<SegmentWriter> {
-  const { tail, lastFrame, verdict } = last.scan;
+  const { tail, lastFrame, verdict } = lastSegment.scan;
   const file = await disk.open(segmentName(tail.number), 'existing');
   if (verdict.type === 'torn') await file.truncate(tail.end);
   const fileBytes = verdict.type === 'torn' ? tail.end : tail.fileBytes;
   const { offset, bytes } = lastFrame;
-  await file.write(offset, [last.bytes.subarray(offset, offset + bytes)]);
+  await file.write(offset, [lastSegment.bytes.subarray(offset, offset + bytes)]);
   await disk.syncDirectory();
   return new SegmentWriter(file, { ...tail, fileBytes }, allocateBytes);
 }
@@ -176,15 +178,23 @@ async function createEmptyLog(
   const number = quarantine?.firstSegment ?? 1;
   const seed = options.random.below(2 ** 32);
   const segmentInit = { owner: options.owner, number, seed, position, previous: 0, hardState };
-  const current = await createSegment(disk, segmentInit, options.allocateBytes);
+  const segmentWriter = await createSegment(disk, segmentInit, options.allocateBytes);
   await writeMarker(disk);
   const { extent } = new LogReplay(position);
-  return { extent, runs: [], hardState, closed: [], current, quarantine, cutBytes: 0 };
+  return {
+    extent,
+    runs: [],
+    hardState,
+    closed: [],
+    current: segmentWriter,
+    quarantine,
+    cutBytes: 0,
+  };
 }
 
 async function writeMarker(disk: Disk): Promise<void> {
-  const stored = await readStoredJson(disk, MARKER_FILE);
-  if (stored.type === 'value') return;
+  const storedJson = await readStoredJson(disk, MARKER_FILE);
+  if (storedJson.type === 'value') return;
   await writeStoredJson(disk, MARKER_FILE, { formatVersion: LOG_FORMAT_VERSION });
 }
 
@@ -195,15 +205,16 @@ async function writeMarker(disk: Disk): Promise<void> {
 async function enterQuarantine(
   disk: Disk,
   options: RecoveryOptions,
-  scanned: LogCorruption & { readonly quarantine: Quarantine | undefined },
+  corruption: LogCorruption & { readonly quarantine: Quarantine | undefined },
 ): Promise<RecoveredLog> {
-  const salvaged = await salvageNewestHardState(disk, scanned.numbers);
-  const previousQuarantine = scanned.quarantine;
+  const salvagedState = await salvageNewestHardState(disk, corruption.numbers);
+  const previousQuarantine = corruption.quarantine;
   const quarantine = {
-    reason: scanned.damage,
-    hardState: salvaged?.hardState ?? previousQuarantine?.hardState ?? NO_HARD_STATE,
-    hardStateIntact: (salvaged?.intact ?? false) && (previousQuarantine?.hardStateIntact ?? true),
-    firstSegment: (scanned.numbers.at(-1) ?? 0) + 1,
+    reason: corruption.damage,
+    hardState: salvagedState?.hardState ?? previousQuarantine?.hardState ?? NO_HARD_STATE,
+    hardStateIntact:
+      (salvagedState?.intact ?? false) && (previousQuarantine?.hardStateIntact ?? true),
+    firstSegment: (corruption.numbers.at(-1) ?? 0) + 1,
     startsOver: previousQuarantine?.startsOver ?? false,
   };
   await writeQuarantine(disk, quarantine);
@@ -213,12 +224,13 @@ async function enterQuarantine(
 
 async function salvageNewestHardState(
   disk: Disk,
-  numbers: readonly number[],
+  segmentNumbers: readonly number[],
 ): Promise<ReturnType<typeof salvageHardState>> {
   let isNewest = true;
-  for (const number of [...numbers].reverse()) {
-    const salvaged = salvageHardState(await readSegment(disk, number));
-    if (salvaged !== undefined) return { ...salvaged, intact: salvaged.intact && isNewest };
+  for (const number of [...segmentNumbers].reverse()) {
+    const salvagedState = salvageHardState(await readSegment(disk, number));
+    if (salvagedState !== undefined)
+      return { ...salvagedState, intact: salvagedState.intact && isNewest };
     isNewest = false;
   }
   return undefined;
@@ -256,25 +268,25 @@ interface LogCorruption {
  */
 async function loadSegments(
   disk: Disk,
-  numbers: readonly number[],
+  segmentNumbers: readonly number[],
   options: { readonly owner: LogOwner; readonly mayBeFresh: boolean },
 ): Promise<LoadedLog | LogCorruption> {
   const loader = new SegmentLoader(options.mayBeFresh);
-  for (const number of findNewestContiguousSegments(numbers)) {
+  for (const number of findNewestContiguousSegments(segmentNumbers)) {
     const bytes = await readSegment(disk, number);
     loader.add(bytes, scanSegment(bytes, { owner: options.owner, number }));
     if (loader.error !== undefined) {
-      return { damage: `log segment ${number}: ${loader.error}`, numbers };
+      return { damage: `log segment ${number}: ${loader.error}`, numbers: segmentNumbers };
     }
   }
   const error = loader.finish();
-  return error === undefined ? loader : { damage: error, numbers };
+  return error === undefined ? loader : { damage: error, numbers: segmentNumbers };
 }
 
-function findNewestContiguousSegments(numbers: readonly number[]): readonly number[] {
-  let start = numbers.length - 1;
-  while (start > 0 && numbers[start - 1] === numbers[start]! - 1) start--;
-  return numbers.slice(Math.max(0, start));
+function findNewestContiguousSegments(segmentNumbers: readonly number[]): readonly number[] {
+  let start = segmentNumbers.length - 1;
+  while (start > 0 && segmentNumbers[start - 1] === segmentNumbers[start]! - 1) start--;
+  return segmentNumbers.slice(Math.max(0, start));
 }
 
 /**
@@ -311,25 +323,26 @@ class SegmentLoader implements LoadedLog {
     if (this.error !== undefined || this.#unfinished) return;
     for (const operation of scan.operations) this.error ??= this.#apply(operation);
     const { lastIndex } = this.replay!.extent.position;
-    const closed = { number: scan.tail.number, bytes: scan.tail.end, lastIndex };
-    this.segments.push({ scan, bytes, closed });
+    const closedSegment = { number: scan.tail.number, bytes: scan.tail.end, lastIndex };
+    this.segments.push({ scan, bytes, closed: closedSegment });
   }
 
   finish(): string | undefined {
-    const last = this.segments.at(-1)?.scan;
-    if (last === undefined) return this.#mayBeFresh ? undefined : 'all log segments are missing';
-    if (last.sealed) return `the log segment after ${last.tail.number} is missing`;
+    const lastScan = this.segments.at(-1)?.scan;
+    if (lastScan === undefined)
+      return this.#mayBeFresh ? undefined : 'all log segments are missing';
+    if (lastScan.sealed) return `the log segment after ${lastScan.tail.number} is missing`;
     if (!this.replay!.extent.isComplete) return 'entries after the log base are missing';
     return undefined;
   }
 
   #check(scan: ScanResult): string | undefined {
     if (this.#unfinished) return 'the previous segment was never fully created';
-    const last = this.segments.at(-1)?.scan;
-    if (last?.verdict.type === 'torn') return 'the previous segment ends with a torn write';
+    const previousScan = this.segments.at(-1)?.scan;
+    if (previousScan?.verdict.type === 'torn') return 'the previous segment ends with a torn write';
     if (scan.verdict.type === 'damaged') return scan.verdict.reason;
-    if (scan.preamble === undefined) return this.#checkUnfinished(last);
-    if (last !== undefined && scan.previous !== last.tail.previous) {
+    if (scan.preamble === undefined) return this.#checkUnfinished(previousScan);
+    if (previousScan !== undefined && scan.previous !== previousScan.tail.previous) {
       return 'checksum chain does not continue the previous segment';
     }
     return undefined;
@@ -340,8 +353,8 @@ class SegmentLoader implements LoadedLog {
    * while the segment was being created. In that case the previous segment has no end-of-segment
    * record (seal) either.
    */
-  #checkUnfinished(last: ScanResult | undefined): string | undefined {
-    const isPlausibleCrash = last === undefined ? this.#mayBeFresh : !last.sealed;
+  #checkUnfinished(previousScan: ScanResult | undefined): string | undefined {
+    const isPlausibleCrash = previousScan === undefined ? this.#mayBeFresh : !previousScan.sealed;
     if (!isPlausibleCrash) return 'the preamble is missing';
     this.#unfinished = true;
     return undefined;
@@ -395,9 +408,9 @@ export async function readQuarantine(
   disk: Disk,
   nextSegment: number,
 ): Promise<Quarantine | undefined> {
-  const stored = await readStoredJson(disk, QUARANTINE_FILE);
-  if (stored.type === 'missing') return undefined;
-  const quarantine = stored.type === 'value' ? parseQuarantine(stored.value) : undefined;
+  const storedJson = await readStoredJson(disk, QUARANTINE_FILE);
+  if (storedJson.type === 'missing') return undefined;
+  const quarantine = storedJson.type === 'value' ? parseQuarantine(storedJson.value) : undefined;
   if (quarantine !== undefined) return quarantine;
   const fallback = {
     reason: 'the quarantine record is damaged',
@@ -450,14 +463,14 @@ export function removeQuarantine(disk: Disk): Promise<void> {
  * crash.
  */
 async function moveDamagedSegments(disk: Disk, firstSegment: number): Promise<void> {
-  let changed = false;
+  let hasRenamed = false;
   for (const name of await disk.list()) {
     const number = parseSegmentName(name);
     if (number === undefined || number >= firstSegment) continue;
     await disk.rename(name, `${DAMAGED_PREFIX}${name}`);
-    changed = true;
+    hasRenamed = true;
   }
-  if (changed) await disk.syncDirectory();
+  if (hasRenamed) await disk.syncDirectory();
 }
 
 async function deleteDamagedSegments(disk: Disk): Promise<void> {

@@ -50,8 +50,8 @@ export interface ScanExpectation {
   readonly number: number;
 }
 
-export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): ScanResult {
-  return new SegmentScanner(bytes, expected).scan();
+export function scanSegment(bytes: Uint8Array, expectation: ScanExpectation): ScanResult {
+  return new SegmentScanner(bytes, expectation).scan();
 }
 
 /**
@@ -65,17 +65,18 @@ export function salvageHardState(
 ): { readonly hardState: HardState; readonly intact: boolean } | undefined {
   const seed = tryReadSeed(bytes);
   if (seed === undefined) return undefined;
-  let newest: { header: FrameHeader; intact: boolean } | undefined;
+  let newestFrame: { header: FrameHeader; intact: boolean } | undefined;
   for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
     const frameSeed = offset === 0 ? PREAMBLE_SEED : seed;
     const header = readHeader(bytes, offset, frameSeed);
     if (header === 'fill') continue;
-    const isNewest = typeof header === 'object' && header.number >= (newest?.header.number ?? 0);
-    if (isNewest) newest = { header, intact: !isSeal(bytes, { offset, header }, frameSeed) };
-    else if (newest !== undefined) newest.intact = false;
+    const isNewest =
+      typeof header === 'object' && header.number >= (newestFrame?.header.number ?? 0);
+    if (isNewest) newestFrame = { header, intact: !isSeal(bytes, { offset, header }, frameSeed) };
+    else if (newestFrame !== undefined) newestFrame.intact = false;
     if (isNewest) offset += frameBytes(header.payloadBytes) - SECTOR_BYTES;
   }
-  return newest && { hardState: newest.header.hardState, intact: newest.intact };
+  return newestFrame && { hardState: newestFrame.header.hardState, intact: newestFrame.intact };
 }
 
 function isSeal(
@@ -91,8 +92,8 @@ function tryReadSeed(bytes: Uint8Array): number | undefined {
   const header = readHeader(bytes, 0, PREAMBLE_SEED);
   if (typeof header !== 'object') return undefined;
   const payload = readPayload(bytes, { offset: 0, header }, PREAMBLE_SEED);
-  const first = payload === undefined ? undefined : decodeOperations(payload)?.[0];
-  return first?.type === 'preamble' ? first.preamble.seed : undefined;
+  const firstOperation = payload === undefined ? undefined : decodeOperations(payload)?.[0];
+  return firstOperation?.type === 'preamble' ? firstOperation.preamble.seed : undefined;
 }
 
 class SegmentScanner {
@@ -108,9 +109,9 @@ class SegmentScanner {
   #lastFrame = { offset: 0, bytes: 0 };
   #sealed = false;
 
-  constructor(bytes: Uint8Array, expected: ScanExpectation) {
+  constructor(bytes: Uint8Array, expectation: ScanExpectation) {
     this.#bytes = bytes;
-    this.#expected = expected;
+    this.#expected = expectation;
   }
 
   scan(): ScanResult {
@@ -185,9 +186,9 @@ class SegmentScanner {
     return undefined;
   }
 
-  #acceptPreamble(header: FrameHeader, first: Operation | undefined): string | undefined {
-    if (first?.type !== 'preamble') return 'segment without preamble';
-    const { preamble } = first;
+  #acceptPreamble(header: FrameHeader, firstOperation: Operation | undefined): string | undefined {
+    if (firstOperation?.type !== 'preamble') return 'segment without preamble';
+    const { preamble } = firstOperation;
     const { owner, number } = this.#expected;
     if (preamble.clusterId !== owner.clusterId) return 'segment of another cluster';
     if (preamble.memberId !== owner.memberId) return 'segment of another member';

@@ -294,8 +294,8 @@ export function readPayload(
  * is ignored.
  */
 export function isZeroFilled(bytes: Uint8Array, start: number, end: number): boolean {
-  const stop = Math.min(end, bytes.length);
-  for (let i = start; i < stop; i++) if (bytes[i] !== 0) return false;
+  const endOffset = Math.min(end, bytes.length);
+  for (let i = start; i < endOffset; i++) if (bytes[i] !== 0) return false;
   return true;
 }
 

@@ -304,11 +304,11 @@ interface ForwardOptions {
  * covers name resolution, in case a DNS server does not respond.
  */
 export async function forwardToPeer(
-  forwarded: ForwardedRequest,
+  forwardedRequest: ForwardedRequest,
   options: ForwardOptions,
 ): Promise<Uint8Array> {
   const { peer, clusterEpoch, authenticator, timeoutMs } = options;
-  const request = { ...toEpochMessage(clusterEpoch), ...forwarded };
+  const request = { ...toEpochMessage(clusterEpoch), ...forwardedRequest };
   const { name: expectedName, peerAddress: address } = peer;
   const pendingResponse = callPeerOnce({
     address,
@@ -441,8 +441,8 @@ export async function serveChunks(call: FetchCall, serve: CheckpointSource): Pro
       toCheckpointRequest(call.request),
     )) {
       if (abortController.signal.aborted) return;
-      const ready = call.write({ meta, rows, done });
-      if (!ready) await once(call, 'drain', { signal: abortController.signal });
+      const canWriteMore = call.write({ meta, rows, done });
+      if (!canWriteMore) await once(call, 'drain', { signal: abortController.signal });
     }
     call.end();
   } catch (error) {

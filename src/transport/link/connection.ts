@@ -46,7 +46,7 @@ interface PeerConnectionEvents {
   /** Called when the peer responds to a ping. */
   pong(): void;
   /** Called exactly once, as the last event, when the connection closes. */
-  ended(end: ConnectionCloseInfo): void;
+  ended(closeInfo: ConnectionCloseInfo): void;
 }
 
 /** Time allowed for the final frames to be flushed and for the peer to close its side. */
@@ -101,14 +101,14 @@ export class PeerConnection {
   end(reason: string, isRefused = false): Promise<void> {
     if (this.#isEnded) return Promise.resolve();
     const socket = this.#socket;
-    const closed = new Promise<void>((resolve) => {
+    const socketClosed = new Promise<void>((resolve) => {
       socket.once('close', () => resolve());
     });
     socket.end(encodeEnd({ reason, isRefused }));
     const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS);
-    void closed.then(() => clearTimeout(timer));
+    void socketClosed.then(() => clearTimeout(timer));
     this.#finish({ reason, isRefused, byPeer: false });
-    return closed;
+    return socketClosed;
   }
 
   /** Destroys the connection without sending an `end` frame, because the peer is unresponsive. */
@@ -127,16 +127,16 @@ export class PeerConnection {
     this.#finish({ reason, isRefused: false, byPeer: true });
   }
 
-  #destroy(end: ConnectionCloseInfo): void {
+  #destroy(closeInfo: ConnectionCloseInfo): void {
     this.#socket.destroy();
-    this.#finish(end);
+    this.#finish(closeInfo);
   }
 
-  #finish(end: ConnectionCloseInfo): void {
+  #finish(closeInfo: ConnectionCloseInfo): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.writer.close();
-    this.#events.ended(end);
+    this.#events.ended(closeInfo);
   }
 }
 
@@ -214,9 +214,9 @@ export class LinkReader {
   }
 
   #handleFragment(payload: Uint8Array, isLast: boolean): string | undefined {
-    const reassembled = this.#reassembler.push(payload, isLast);
-    if (reassembled === 'tooLong') return 'message too long';
-    return reassembled === undefined ? undefined : this.#handleMessages(reassembled);
+    const reassembledPayload = this.#reassembler.push(payload, isLast);
+    if (reassembledPayload === 'tooLong') return 'message too long';
+    return reassembledPayload === undefined ? undefined : this.#handleMessages(reassembledPayload);
   }
 
   #handleMessages(payload: Uint8Array): string | undefined {
@@ -375,15 +375,15 @@ export class SendQueue {
    * Dequeues a frame with at most PEER_CHUNK_BYTES of bulk payload. Call only if `hasBulk` is true.
    */
   takeBulkFrame(): Buffer {
-    const first = this.#bulk.first!;
-    if (first.length <= PEER_CHUNK_BYTES) {
+    const firstPayload = this.#bulk.first!;
+    if (firstPayload.length <= PEER_CHUNK_BYTES) {
       return encodeFrame('messages', this.#bulk.takeUpTo(PEER_CHUNK_BYTES));
     }
-    const end = Math.min(this.#fragmentOffset + PEER_CHUNK_BYTES, first.length);
-    const fragment = first.subarray(this.#fragmentOffset, end);
-    this.#fragmentOffset = end === first.length ? 0 : end;
-    if (end === first.length) this.#bulk.takeUpTo(0);
-    return encodeFrame(end === first.length ? 'lastFragment' : 'fragment', [fragment]);
+    const end = Math.min(this.#fragmentOffset + PEER_CHUNK_BYTES, firstPayload.length);
+    const fragment = firstPayload.subarray(this.#fragmentOffset, end);
+    this.#fragmentOffset = end === firstPayload.length ? 0 : end;
+    if (end === firstPayload.length) this.#bulk.takeUpTo(0);
+    return encodeFrame(end === firstPayload.length ? 'lastFragment' : 'fragment', [fragment]);
   }
 }
 
@@ -414,10 +414,10 @@ class BoundedByteQueue {
   takeUpTo(bytesMax: number): Uint8Array[] {
     const batch: Uint8Array[] = [];
     let bytes = 0;
-    for (let next = this.first; next !== undefined; next = this.first) {
-      if (batch.length > 0 && bytes + next.length > bytesMax) break;
-      batch.push(next);
-      bytes += next.length;
+    for (let nextItem = this.first; nextItem !== undefined; nextItem = this.first) {
+      if (batch.length > 0 && bytes + nextItem.length > bytesMax) break;
+      batch.push(nextItem);
+      bytes += nextItem.length;
       this.#items.shift();
     }
     this.#bytes -= bytes;

@@ -68,8 +68,8 @@ export function encodeFrame(kind: FrameKind, parts: readonly Uint8Array[] = [EMP
  * reader would wait for bytes that never arrive.
  */
 function encodeHeader(length: number): number {
-  const check = (length ^ (length >>> 8) ^ (length >>> 16) ^ 0xa5) & 0xff;
-  return (length | (check << 24)) >>> 0;
+  const checkByte = (length ^ (length >>> 8) ^ (length >>> 16) ^ 0xa5) & 0xff;
+  return (length | (checkByte << 24)) >>> 0;
 }
 
 /** Returns the number of bytes that follow the header, or undefined if the header is invalid. */
@@ -95,14 +95,15 @@ export function peekFirstFrameKind(firstBytes: Uint8Array): FrameKind | 'unknown
  * is unknown.
  */
 function decodeBody(bytes: Uint8Array): Frame | undefined {
-  const end = bytes.length - CHECKSUM_BYTES;
-  const checksum = new DataView(bytes.buffer, bytes.byteOffset + end, CHECKSUM_BYTES).getUint32(
-    0,
-    true,
-  );
+  const checksumOffset = bytes.length - CHECKSUM_BYTES;
+  const checksum = new DataView(
+    bytes.buffer,
+    bytes.byteOffset + checksumOffset,
+    CHECKSUM_BYTES,
+  ).getUint32(0, true);
   const kind = FRAME_KINDS[bytes[0]!];
-  if (kind === undefined || crc32(bytes.subarray(0, end)) !== checksum) return undefined;
-  return { kind, payload: bytes.subarray(1, end) };
+  if (kind === undefined || crc32(bytes.subarray(0, checksumOffset)) !== checksum) return undefined;
+  return { kind, payload: bytes.subarray(1, checksumOffset) };
 }
 
 /** Splits a byte stream into frames without copying, except for frames that span several chunks. */
@@ -131,13 +132,13 @@ export class FrameReader {
     this.#hasReadPreface ||= bytes.length >= offset;
     while (bytes.length >= offset + HEADER_BYTES) {
       const length = readFrameLength(bytes, offset);
-      const end = offset + HEADER_BYTES + (length ?? 0);
-      if (end > bytes.length) break;
-      const frame = length && decodeBody(bytes.subarray(offset + HEADER_BYTES, end));
+      const frameEnd = offset + HEADER_BYTES + (length ?? 0);
+      if (frameEnd > bytes.length) break;
+      const frame = length && decodeBody(bytes.subarray(offset + HEADER_BYTES, frameEnd));
       if (!frame) return 'a frame was corrupted in transit';
       const error = this.#onFrame(frame);
       if (error !== undefined) return error;
-      offset = end;
+      offset = frameEnd;
     }
     // Copy the remainder, because a view would retain the entire chunk.
     this.#partialFrame = this.#hasReadPreface ? bytes.slice(offset) : bytes;
@@ -218,8 +219,8 @@ export class FragmentReassembler {
   }
 
   #grow(length: number): void {
-    const grown = new Uint8Array(Math.min(2 * length, PEER_FRAME_BYTES_MAX));
-    grown.set(this.#buffer.subarray(0, this.#length));
-    this.#buffer = grown;
+    const largerBuffer = new Uint8Array(Math.min(2 * length, PEER_FRAME_BYTES_MAX));
+    largerBuffer.set(this.#buffer.subarray(0, this.#length));
+    this.#buffer = largerBuffer;
   }
 }

@@ -90,9 +90,7 @@ test('disaster recovery is rejected when voters listed only in a damaged data di
   await startLiveMember(4, 'r4');
   await startLiveMember(5, 'r5');
   const dataDirs = [damagedDir, join(dir, 'r1')];
-  await expect(recover({ dataDirs })).rejects.toThrow(
-    errorWith('QUORUM_AT_RISK', 'r4, r5'),
-  );
+  await expect(recover({ dataDirs })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r4, r5'));
 });
 
 test('recovery is rejected when members accept connections but hang, because they may be alive', async () => {
@@ -113,14 +111,14 @@ test('disaster recovery is rejected while a member is running, and needs the joi
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
   );
   const peerAuth = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
-  const { responding } = await recover({ trust: peerAuth, isDryRun: true });
+  const { responding } = await recover({ peerAuth, isDryRun: true });
   expect(responding.map(({ name }) => name)).toEqual(['r2']);
   // The running member may have more data than the given data directories.
-  await expect(recover({ trust: peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(recover({ peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,
   );
   const wrongSecretOptions = {
-    trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
+    peerAuth: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
     out: join(dir, 'n'),
   };
   const errorMessage = await recover(wrongSecretOptions).then(() => '', String);

@@ -55,7 +55,7 @@ afterAll(async () => {
 
 const listenerAddress = (listenerIndex: number): string =>
   harness.member.protocolServers[listenerIndex]!.address;
-// biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+// biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
 async function getJson(listenerIndex: number, path: string): Promise<any> {
   const headers = { accept: 'application/json' };
   return (await fetch(`http://${listenerAddress(listenerIndex)}${path}`, { headers })).json();

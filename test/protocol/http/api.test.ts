@@ -25,7 +25,7 @@ afterAll(() => harness.stop());
 interface ApiResponse {
   readonly status: number;
   readonly headers: Headers;
-  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
   readonly body: any;
 }
 

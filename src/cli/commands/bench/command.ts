@@ -131,21 +131,24 @@ const STEP_FACTOR = 1.25;
  */
 async function runLoadTest(measure: Measure, { rate, every, output }: BenchFlags): Promise<void> {
   await measure(rate, WARM_UP_MS);
-  let knee: { perSecond: number; result: LoadResult } | undefined;
+  let lastSustained: { perSecond: number; result: LoadResult } | undefined;
   for (let perSecond = rate; ; perSecond = Math.round(perSecond * STEP_FACTOR)) {
     const measurement = await measure(perSecond, every);
     const { result, cost } = measurement;
     printProgress(perSecond, result, cost);
     if (isRateSustained(result)) {
-      knee = { perSecond, result };
+      lastSustained = { perSecond, result };
       continue;
     }
-    if (knee === undefined) throw createOverloadError(perSecond, measurement);
-    const limit = describeBottleneck(result, cost);
-    await printResult(knee.result, output, { knee: knee.perSecond, limit });
+    if (lastSustained === undefined) throw createOverloadError(perSecond, measurement);
+    const bottleneck = describeBottleneck(result, cost);
+    await printResult(lastSustained.result, output, {
+      knee: lastSustained.perSecond,
+      limit: bottleneck,
+    });
     if (!isDataFormat(output)) {
-      printLine(`\nhighest  ${knee.perSecond} req/s`);
-      printLine(`limit    ${limit}`);
+      printLine(`\nhighest  ${lastSustained.perSecond} req/s`);
+      printLine(`limit    ${bottleneck}`);
     }
     return;
   }
@@ -173,24 +176,28 @@ type Drift = ReturnType<typeof computeDrift>;
 
 /** Returns the p99 latency and each member's memory use in the first and in the last interval. */
 function computeDrift(intervals: readonly Measurement[]) {
-  const [first, last] = [intervals[0]!, intervals.at(-1)!];
+  const [firstInterval, lastInterval] = [intervals[0]!, intervals.at(-1)!];
   const p99 = ({ result }: Measurement): number =>
     computePercentiles(result.latencies.get('all')).p99Ms;
-  const members = last.cost.members.flatMap(({ name, residentBytes }) => {
-    const initial = first.cost.members.find((member) => member.name === name);
-    return initial === undefined
+  const members = lastInterval.cost.members.flatMap(({ name, residentBytes }) => {
+    const initialUsage = firstInterval.cost.members.find((member) => member.name === name);
+    return initialUsage === undefined
       ? []
-      : [{ name, residentBytes: [initial.residentBytes, residentBytes] as const }];
+      : [{ name, residentBytes: [initialUsage.residentBytes, residentBytes] as const }];
   });
-  return { p99Ms: [p99(first), p99(last)] as const, members };
+  return { p99Ms: [p99(firstInterval), p99(lastInterval)] as const, members };
 }
 
 function describeDrift({ p99Ms, members }: Drift): string[] {
-  const [first, last] = p99Ms;
-  const rows = members.map(({ name, residentBytes: [initial, latest] }) => {
-    return `${name.padEnd(8)} ${describeSize(initial)} at start, ${describeSize(latest)} at end`;
+  const [initialP99Ms, finalP99Ms] = p99Ms;
+  const rows = members.map(({ name, residentBytes: [initialBytes, finalBytes] }) => {
+    return `${name.padEnd(8)} ${describeSize(initialBytes)} at start, ${describeSize(finalBytes)} at end`;
   });
-  return ['', `p99      ${formatMs(first)} at start, ${formatMs(last)} at end`, ...rows];
+  return [
+    '',
+    `p99      ${formatMs(initialP99Ms)} at start, ${formatMs(finalP99Ms)} at end`,
+    ...rows,
+  ];
 }
 
 /** A row of the final results table: the throughput and latency percentiles of one operation. */
@@ -243,14 +250,14 @@ async function printResult(
 ): Promise<void> {
   const names = [...result.latencies.keys()].sort((a, b) => sortRank(a) - sortRank(b));
   const rows = names.map((operation): Row => {
-    const { count, ...rest } = computePercentiles(result.latencies.get(operation));
-    return { operation, perSecond: count / result.seconds, ...rest };
+    const { count, ...percentiles } = computePercentiles(result.latencies.get(operation));
+    return { operation, perSecond: count / result.seconds, ...percentiles };
   });
   if (!isDataFormat(output)) return printTable(COLUMNS, rows);
   const { failures, unsent, seconds } = result;
-  const failed = Object.fromEntries(failures);
+  const failuresByCode = Object.fromEntries(failures);
   await printObject(
-    { ...extraFields, seconds, operations: rows, failures: failed, unsent },
+    { ...extraFields, seconds, operations: rows, failures: failuresByCode, unsent },
     output,
   );
 }
@@ -308,13 +315,13 @@ async function withBench(
   await withClient(command, async (client) => {
     const members = (await client.members()).filter(({ role }) => role !== 'unreachable');
     const pool = new WorkerPool({ endpoints: members.map(({ address }) => address), scenario });
-    const finished = new AbortController();
+    const doneController = new AbortController();
     try {
       const servers = scenario.services * scenario.instances;
       note(`starting ${count(servers, 'server')} of ${count(scenario.services, 'service')}`);
-      await Promise.race([run(), rejectOnInterrupt(finished.signal)]);
+      await Promise.race([run(), rejectOnInterrupt(doneController.signal)]);
     } finally {
-      finished.abort();
+      doneController.abort();
       await pool.close();
     }
 
@@ -337,20 +344,20 @@ async function measureInterval(
   interval: LoadInterval,
 ): Promise<Measurement> {
   for (;;) {
-    const before = await sampleResources(members);
+    const startSample = await sampleResources(members);
     const result = await pool.runInterval(interval);
-    const cost = computeUsage(before, await sampleResources(members));
+    const cost = computeUsage(startSample, await sampleResources(members));
     if (!isGeneratorSaturated(result) || !pool.canGrow) return { result, cost };
     await pool.addWorker();
   }
 }
 
 function checkLimits({ services, instances }: Scenario): void {
-  const files = services * instances * CONNECTIONS_PER_SERVER + EXTRA_FILE_DESCRIPTORS;
+  const requiredFileCount = services * instances * CONNECTIONS_PER_SERVER + EXTRA_FILE_DESCRIPTORS;
   const filesMax = getFileDescriptorLimit();
-  if (filesMax !== undefined && files > filesMax) {
-    const message = `the benchmark needs ${files} open files, but the limit is ${filesMax}`;
-    throw new Failure(message, `run \`ulimit -n ${files}\`, or use fewer instances`);
+  if (filesMax !== undefined && requiredFileCount > filesMax) {
+    const message = `the benchmark needs ${requiredFileCount} open files, but the limit is ${filesMax}`;
+    throw new Failure(message, `run \`ulimit -n ${requiredFileCount}\`, or use fewer instances`);
   }
   const processesMax = readSystemLimit('Max processes');
   if (processesMax !== undefined && processesMax < PROCESSES_MIN) {

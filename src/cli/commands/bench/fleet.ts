@@ -88,12 +88,12 @@ export class Fleet {
     const { services, instances } = this.#config.scenario;
     for (let remaining = services * instances; remaining > 0; remaining -= START_CONCURRENCY) {
       const count = Math.min(remaining, START_CONCURRENCY);
-      const started = await Promise.allSettled(
+      const startResults = await Promise.allSettled(
         Array.from({ length: count }, () => this.#startServer()),
       );
-      for (const result of started)
+      for (const result of startResults)
         if (result.status === 'fulfilled') this.#servers.push(result.value);
-      for (const result of started) if (result.status === 'rejected') throw result.reason;
+      for (const result of startResults) if (result.status === 'rejected') throw result.reason;
     }
     const client = this.#nextClient;
     await client.create(this.#parentPath, '');
@@ -119,16 +119,18 @@ export class Fleet {
   async close(): Promise<void> {
     this.#closeController.abort();
     await Promise.allSettled(this.#inFlight);
-    const [last, ...others] = this.#servers.splice(0);
-    await Promise.all(others.map(({ client }) => client.close()));
-    if (last === undefined) return;
-    await last.registration.close();
+    const [cleanupServer, ...otherServers] = this.#servers.splice(0);
+    await Promise.all(otherServers.map(({ client }) => client.close()));
+    if (cleanupServer === undefined) return;
+    await cleanupServer.registration.close();
     // Delete the services too. After many simultaneous crashes, the cluster keeps listing the
     // crashed instances as possibly alive (self-preservation), unless their service has been
     // deleted.
     const paths = [this.#parentPath, ...this.#services.map(servicePath)];
-    await Promise.allSettled(paths.map((path) => last.client.delete(path, { recursive: true })));
-    await last.client.close();
+    await Promise.allSettled(
+      paths.map((path) => cleanupServer.client.delete(path, { recursive: true })),
+    );
+    await cleanupServer.client.close();
   }
 
   get #parentPath(): string {
@@ -250,14 +252,14 @@ async function startTcpProxy(target: string) {
   const sockets = new Set<Socket>();
   const server = createServer((downstream) => {
     const upstream = openSocket(parseHostPort(target)!);
-    for (const [from, to] of [
+    for (const [sourceSocket, destinationSocket] of [
       [downstream, upstream],
       [upstream, downstream],
     ] as const) {
-      sockets.add(from);
-      from.on('error', () => to.destroy());
-      from.on('close', () => sockets.delete(from));
-      from.pipe(to);
+      sockets.add(sourceSocket);
+      sourceSocket.on('error', () => destinationSocket.destroy());
+      sourceSocket.on('close', () => sockets.delete(sourceSocket));
+      sourceSocket.pipe(destinationSocket);
     }
   });
   await new Promise<void>((resolve, reject) => {

@@ -45,9 +45,9 @@ export function mergeResults(results: readonly LoadResult[]): LoadResult {
   const failures = new Map<string, number>();
   for (const result of results) {
     for (const [name, histogram] of result.latencies) {
-      const sum = latencies.get(name) ?? createHistogram();
-      sum.add(histogram);
-      latencies.set(name, sum);
+      const mergedHistogram = latencies.get(name) ?? createHistogram();
+      mergedHistogram.add(histogram);
+      latencies.set(name, mergedHistogram);
     }
     for (const [code, count] of result.failures)
       failures.set(code, (failures.get(code) ?? 0) + count);
@@ -142,19 +142,23 @@ export async function sampleResources(members: readonly MemberSummary[]): Promis
   return { atMs: performance.now(), members: availableSamples, machine: sampleMachineCpu() };
 }
 
-export function computeUsage(before: ResourceSample, after: ResourceSample): ResourceUsage {
-  const seconds = (after.atMs - before.atMs) / 1_000;
-  const members = after.members.flatMap((current): MemberUsage[] => {
-    const previous = before.members.find(({ name }) => name === current.name);
+export function computeUsage(
+  startSample: ResourceSample,
+  endSample: ResourceSample,
+): ResourceUsage {
+  const seconds = (endSample.atMs - startSample.atMs) / 1_000;
+  const members = endSample.members.flatMap((memberAtEnd): MemberUsage[] => {
+    const memberAtStart = startSample.members.find(({ name }) => name === memberAtEnd.name);
     // Skip a member that restarted during the interval, because its counters were reset.
-    if (previous === undefined || previous.cpuSeconds > current.cpuSeconds) return [];
-    const cores = (current.cpuSeconds - previous.cpuSeconds) / seconds;
-    const disk = (current.fsyncSeconds - previous.fsyncSeconds) / seconds;
-    return [{ ...current, cores, disk }];
+    if (memberAtStart === undefined || memberAtStart.cpuSeconds > memberAtEnd.cpuSeconds) return [];
+    const cores = (memberAtEnd.cpuSeconds - memberAtStart.cpuSeconds) / seconds;
+    const disk = (memberAtEnd.fsyncSeconds - memberAtStart.fsyncSeconds) / seconds;
+    return [{ ...memberAtEnd, cores, disk }];
   });
-  const all = after.machine.all - before.machine.all;
-  const machine = all === 0 ? 0 : (after.machine.busy - before.machine.busy) / all;
-  return { members, machine };
+  const totalCpuTime = endSample.machine.all - startSample.machine.all;
+  const machineUtilization =
+    totalCpuTime === 0 ? 0 : (endSample.machine.busy - startSample.machine.busy) / totalCpuTime;
+  return { members, machine: machineUtilization };
 }
 
 async function sampleMember({
@@ -198,13 +202,13 @@ export function describeBottleneck(result: Pick<LoadResult, 'busy'>, usage: Reso
   if (isGeneratorSaturated(result)) {
     return `the load generator: its event loops are ${formatPercent(result.busy)} busy; give it more CPUs, or run several generators`;
   }
-  const busiest = usage.members.toSorted((a, b) => b.cores - a.cores)[0];
-  if (busiest !== undefined && busiest.cores > CORE_SATURATION) {
-    return `${busiest.name}, the ${busiest.role}: its CPU, ${formatPercent(busiest.cores)} of a core`;
+  const busiestMember = usage.members.toSorted((a, b) => b.cores - a.cores)[0];
+  if (busiestMember !== undefined && busiestMember.cores > CORE_SATURATION) {
+    return `${busiestMember.name}, the ${busiestMember.role}: its CPU, ${formatPercent(busiestMember.cores)} of a core`;
   }
-  const slowest = usage.members.toSorted((a, b) => b.disk - a.disk)[0];
-  if (slowest !== undefined && slowest.disk > DISK_SATURATION) {
-    return `${slowest.name}, the ${slowest.role}: its disk, ${formatPercent(slowest.disk)} of the time in fsync`;
+  const slowestDiskMember = usage.members.toSorted((a, b) => b.disk - a.disk)[0];
+  if (slowestDiskMember !== undefined && slowestDiskMember.disk > DISK_SATURATION) {
+    return `${slowestDiskMember.name}, the ${slowestDiskMember.role}: its disk, ${formatPercent(slowestDiskMember.disk)} of the time in fsync`;
   }
   if (usage.machine > MACHINE_CPU_SATURATION) {
     return `the CPUs of this machine, ${formatPercent(usage.machine)} busy: local members share them with the load generator`;

@@ -119,11 +119,11 @@ const INVERSE_GOLDEN_RATIO = 0.6180339887498949;
  */
 export function pickOperation(mix: OperationMix, n: number): OperationName {
   const weights = Object.entries(mix) as [OperationName, number][];
-  let remaining =
+  let remainingWeight =
     ((n * INVERSE_GOLDEN_RATIO) % 1) * weights.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [name, weight] of weights) {
-    remaining -= weight;
-    if (remaining < 0) return name;
+    remainingWeight -= weight;
+    if (remainingWeight < 0) return name;
   }
   return weights.at(-1)![0];
 }

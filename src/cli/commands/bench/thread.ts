@@ -77,20 +77,20 @@ class RequestTracker {
 
 async function runInterval(fleet: Fleet, interval: LoadInterval): Promise<LoadResult> {
   const tracker = new RequestTracker(fleet);
-  const before = performance.eventLoopUtilization();
+  const startUtilization = performance.eventLoopUtilization();
   const startMs = performance.now();
   await scheduleRequests({
     ...interval,
     startRequest: (dueMs) => tracker.startRequest(dueMs),
     signal: fleet.closeSignal,
   });
-  const busy = performance.eventLoopUtilization(before).utilization;
+  const utilization = performance.eventLoopUtilization(startUtilization).utilization;
   const seconds = (performance.now() - startMs) / 1_000;
   const deadlineMs = performance.now() + DRAIN_TIMEOUT_MS;
   while (tracker.inFlight > 0 && performance.now() < deadlineMs) await sleep(5);
   const { latencies, failures, inFlight, unsent } = tracker;
   if (inFlight > 0) failures.set('no response', inFlight);
-  return { latencies, failures, unsent, seconds, busy };
+  return { latencies, failures, unsent, seconds, busy: utilization };
 }
 
 const config = workerData as FleetConfig;

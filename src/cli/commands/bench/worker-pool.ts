@@ -66,7 +66,9 @@ export class WorkerPool {
     const responses = await Promise.all(
       this.#threads.map((thread) => sendRequest(thread, workerInterval)),
     );
-    return mergeResults(responses.flatMap((it) => (it.type === 'outcome' ? [it.result] : [])));
+    return mergeResults(
+      responses.flatMap((response) => (response.type === 'outcome' ? [response.result] : [])),
+    );
   }
 
   /**

@@ -59,9 +59,9 @@ export async function issueMember(name: string | undefined, flags: MemberFlags):
   const { host: extraHosts = [], renew, days } = flags;
   // Check the identity in the existing certificate even if --host is given, so that a renewal
   // cannot overwrite an unrelated certificate, such as the CA's in the same directory.
-  const names = renew && (await readSansForRenewal(paths, memberUri(identity)));
-  const defaultHosts = names
-    ? names.flatMap((name) => SAN_HOST_PATTERN.exec(name)?.[1] ?? [])
+  const existingSans = renew && (await readSansForRenewal(paths, memberUri(identity)));
+  const defaultHosts = existingSans
+    ? existingSans.flatMap((name) => SAN_HOST_PATTERN.exec(name)?.[1] ?? [])
     : LOOPBACK_HOSTS;
   const hosts = extraHosts.length > 0 ? [...LOOPBACK_HOSTS, ...extraHosts] : defaultHosts;
   const pair = await mintMember(authority, { identity, hosts, days });
@@ -145,11 +145,11 @@ async function readSansForRenewal(
   { cert: path }: CertKeyPair,
   uri: string,
 ): Promise<readonly string[]> {
-  const [existing]: [X509Certificate, ...unknown[]] = parseCertificates(
+  const [existingCertificate]: [X509Certificate, ...unknown[]] = parseCertificates(
     await readSmallFile(path),
     path,
   );
-  const names = existing.subjectAltName?.split(', ') ?? [];
+  const names = existingCertificate.subjectAltName?.split(', ') ?? [];
   if (names.includes(`URI:${uri}`)) return names;
   throw new UsageError(
     `${path} was not issued to ${uri}`,

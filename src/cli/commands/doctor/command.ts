@@ -71,7 +71,11 @@ async function runDoctor(client: Client, { output, bundle }: DoctorFlags): Promi
 
 function toJsonReport(diagnostics: ClusterDiagnostics, findings: readonly Finding[]): object {
   const diagnosedMembers = diagnostics.members.map((row) => {
-    return { name: row.member.name, diagnostics: row.diagnostics ?? null, clock: row.clock ?? null };
+    return {
+      name: row.member.name,
+      diagnostics: row.diagnostics ?? null,
+      clock: row.clock ?? null,
+    };
   });
   return { findings, ok: listPassedChecks(diagnostics, findings), members: diagnosedMembers };
 }
@@ -153,9 +157,9 @@ async function buildSupportBundle(
   };
 }
 
-async function toBundleMember({ member, view, ...rest }: DiagnosedMember): Promise<object> {
+async function toBundleMember({ member, view, ...otherFields }: DiagnosedMember): Promise<object> {
   const metrics = view === undefined ? null : await fetchMetricLines(member.httpAddress);
-  return { member, view: view ?? null, ...rest, metrics };
+  return { member, view: view ?? null, ...otherFields, metrics };
 }
 
 /** Returns a member's metric lines, or an error message if they cannot be fetched. */

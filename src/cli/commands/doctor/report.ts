@@ -86,24 +86,29 @@ export function formatReport(
     `         hint: ${printable(hint)}`,
   ]);
   const isDiagnosed = ({ diagnostics }: DiagnosedMember) => diagnostics !== undefined;
-  const [diagnosed, undiagnosed] = [
+  const [diagnosedMembers, undiagnosedMembers] = [
     members.filter(isDiagnosed),
     members.filter((row) => !isDiagnosed(row)),
   ];
-  const passed = listPassedChecks(diagnostics, findings);
-  const partlyPassed = listPassedChecks({ ...diagnostics, members: diagnosed }, findings).filter(
+  const passedChecks = listPassedChecks(diagnostics, findings);
+  const partlyPassed = listPassedChecks(
+    { ...diagnostics, members: diagnosedMembers },
+    findings,
+  ).filter(
     (check) =>
-      diagnosed.length > (COMPARATIVE_CHECKS.includes(check) ? 1 : 0) && !passed.includes(check),
+      diagnosedMembers.length > (COMPARATIVE_CHECKS.includes(check) ? 1 : 0) &&
+      !passedChecks.includes(check),
   );
   const formatOkLine = (checks: readonly Check[], scope = '') =>
     checks.length === 0 ? [] : [`${paint('ok     ', 'ok')}  ${scope}${checks.join(', ')}`];
-  const countPrefix = undiagnosed.length > 0 ? `${diagnosed.length} of ` : '';
-  const omittedSuffix = undiagnosed.length > 0 ? `, without ${joinMemberNames(undiagnosed)}` : '';
+  const countPrefix = undiagnosedMembers.length > 0 ? `${diagnosedMembers.length} of ` : '';
+  const omittedSuffix =
+    undiagnosedMembers.length > 0 ? `, without ${joinMemberNames(undiagnosedMembers)}` : '';
   const memberCount = count(members.length, 'member');
   return [
     ...lines,
-    ...formatOkLine(passed),
-    ...formatOkLine(partlyPassed, `on ${joinMemberNames(diagnosed)}: `),
+    ...formatOkLine(passedChecks),
+    ...formatOkLine(partlyPassed, `on ${joinMemberNames(diagnosedMembers)}: `),
     `${countPrefix}${memberCount} diagnosed${omittedSuffix}: ${count(findings.length, 'finding')}`,
   ];
 }
@@ -143,12 +148,12 @@ function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
 
 function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
   const voters = members.filter(({ member }) => member.voter);
-  const alive = voters.filter((row) => isFollowingLeader(row, status)).length;
-  const failureTolerance = alive - quorumSize(voters.length);
+  const healthyVoterCount = voters.filter((row) => isFollowingLeader(row, status)).length;
+  const failureTolerance = healthyVoterCount - quorumSize(voters.length);
   if (failureTolerance > 0) return [];
   const message = describeFailures(status, members);
   const hint =
-    alive < voters.length
+    healthyVoterCount < voters.length
       ? 'restore the unavailable members listed in this report'
       : 'run at least three members: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
@@ -180,12 +185,12 @@ function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
  * which is reported separately.
  */
 function checkPorts({ members }: ClusterDiagnostics): Finding[] {
-  const reachable = new Set(
+  const reachableNames = new Set(
     members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
   );
   return members.flatMap(({ member, diagnostics }) =>
     (diagnostics?.peerProbes ?? [])
-      .filter((probe) => probe.error !== '' && reachable.has(probe.member))
+      .filter((probe) => probe.error !== '' && reachableNames.has(probe.member))
       .map((probe): Finding => {
         const isPeer = probe.port === 'peer';
         const message = `it cannot reach the ${probe.port} port of ${probe.member} at ${probe.address}: ${probe.error}`;
@@ -233,9 +238,11 @@ function checkVersions({ members, status }: ClusterDiagnostics): Finding[] {
   const isMixed = builds.size > 1;
   const maxCommonVersion = Math.min(...members.map(({ member }) => member.maxSupportedVersion));
   if (!isMixed && (status.autoUpgrade || maxCommonVersion <= status.clusterVersion)) return [];
-  const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
+  const buildSummary = [...builds]
+    .map(([version, names]) => `${names.join(', ')}: ${version}`)
+    .join('; ');
   const message = isMixed
-    ? `the members run different builds: ${list}`
+    ? `the members run different builds: ${buildSummary}`
     : `new features are waiting for a cluster version upgrade: ${describeVersion(status, members)}`;
   const hint = isMixed
     ? 'upgrade the remaining members one at a time: see docs/operations/clustering.md'
@@ -260,16 +267,16 @@ function checkTokens({ status }: ClusterDiagnostics): Finding[] {
 
 function checkCertificates({ members, now }: ClusterDiagnostics): Finding[] {
   return members.flatMap(({ member, view, diagnostics }): Finding[] => {
-    const common = { check: 'certificates', subject: member.name } as const;
+    const commonFields = { check: 'certificates', subject: member.name } as const;
     const issue = view && findCertificateIssue(view, now);
     const reloadError = diagnostics?.certificateError ?? '';
     const hasExpired = view !== undefined && view.certificateExpiresAt < now;
     const findings: Finding[] = [];
     if (issue !== undefined)
-      findings.push({ ...common, level: hasExpired ? 'broken' : 'warning', ...issue });
+      findings.push({ ...commonFields, level: hasExpired ? 'broken' : 'warning', ...issue });
     if (reloadError !== '')
       findings.push({
-        ...common,
+        ...commonFields,
         level: 'warning',
         message: `its new certificate files could not be loaded: ${reloadError}`,
         hint: 'correct the files; until then the old certificate stays in use',
@@ -352,16 +359,16 @@ const UNDIAGNOSED_FINDING = {
 } as const;
 
 function checkMachines(members: readonly DiagnosedMember[]): Finding[] {
-  const reachable = members.filter((row) => !isAbsent(row));
-  const reasons = new Set(reachable.map(({ diagnosticsError }) => diagnosticsError));
+  const reachableMembers = members.filter((row) => !isAbsent(row));
+  const reasons = new Set(reachableMembers.map(({ diagnosticsError }) => diagnosticsError));
   const [reason = ''] = reasons;
-  const allFailedAlike = reasons.size === 1 && reason !== '' && reachable.length > 1;
+  const allFailedAlike = reasons.size === 1 && reason !== '' && reachableMembers.length > 1;
   if (allFailedAlike)
     return [
       { ...UNDIAGNOSED_FINDING, subject: '', message: `no machine could be diagnosed: ${reason}` },
     ];
   // Skip unreachable members, which the `members` check has already reported.
-  return reachable.flatMap(checkMachine);
+  return reachableMembers.flatMap(checkMachine);
 }
 
 function checkMachine({ member, diagnostics, diagnosticsError }: DiagnosedMember): Finding[] {
@@ -401,11 +408,11 @@ function checkDiskLatency(writesMs: readonly number[], writeError: string): Mach
     const message = `a test write to its disk failed: ${writeError}`;
     return [{ check: 'disk', level: 'broken', message, hint }];
   }
-  const median = writesMs[writesMs.length >> 1] ?? 0;
-  const longest = writesMs.at(-1) ?? 0;
-  if (median < WRITE_SLOW_MS && longest < WRITE_STALLED_MS) return [];
-  const message = `a small synced write takes ${Math.round(median)} ms (median), and up to ${Math.round(longest)} ms`;
-  const level = longest < WRITE_STALLED_MS ? 'warning' : 'broken';
+  const medianMs = writesMs[writesMs.length >> 1] ?? 0;
+  const longestMs = writesMs.at(-1) ?? 0;
+  if (medianMs < WRITE_SLOW_MS && longestMs < WRITE_STALLED_MS) return [];
+  const message = `a small synced write takes ${Math.round(medianMs)} ms (median), and up to ${Math.round(longestMs)} ms`;
+  const level = longestMs < WRITE_STALLED_MS ? 'warning' : 'broken';
   return [{ check: 'disk', level, message, hint }];
 }
 
@@ -413,8 +420,8 @@ function checkFileDescriptors({
   files: { open = 0, max, connectionsMax },
 }: MemberDiagnostics): MachineFinding[] {
   if (max === undefined) return [];
-  const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
-  const raiseLimitHint = `raise the limit to ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
+  const recommendedLimit = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
+  const raiseLimitHint = `raise the limit to ${recommendedLimit}: \`LimitNOFILE=${recommendedLimit}\` in its systemd unit, or \`ulimit -n ${recommendedLimit}\``;
   if (open * 100 >= max * FULL_PERCENT) {
     const message = `it uses ${open} of its ${max} file descriptors`;
     return [{ check: 'files', level: 'broken', message, hint: raiseLimitHint }];

@@ -107,17 +107,21 @@ export class ConsulSource implements MirrorSource {
   }
 
   /** Resolves when the index of the services or of the critical checks changes. */
-  async #waitForChange(services: number, checks: number, signal: AbortSignal): Promise<void> {
-    const cancel = new AbortController();
-    const combinedSignal = AbortSignal.any([signal, cancel.signal]);
+  async #waitForChange(
+    servicesIndex: number,
+    checksIndex: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const cancelController = new AbortController();
+    const combinedSignal = AbortSignal.any([signal, cancelController.signal]);
     const blockingQueries = [
-      this.#waitForNewIndex(SERVICES_PATH, services, combinedSignal),
-      this.#waitForNewIndex(CRITICAL_CHECKS_PATH, checks, combinedSignal),
+      this.#waitForNewIndex(SERVICES_PATH, servicesIndex, combinedSignal),
+      this.#waitForNewIndex(CRITICAL_CHECKS_PATH, checksIndex, combinedSignal),
     ] as const;
     try {
       await Promise.race(blockingQueries);
     } finally {
-      cancel.abort();
+      cancelController.abort();
       await Promise.allSettled(blockingQueries);
     }
   }

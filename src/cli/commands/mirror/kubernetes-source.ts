@@ -68,18 +68,18 @@ export class KubernetesSource implements MirrorSource {
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
     const slices = new EndpointSliceCache(this.#namespace === '');
-    const read = () => slices.list();
+    const readList = () => slices.list();
     while (!signal.aborted) {
       const pause = sleep(LIST_PAUSE_MS, undefined, { signal });
       pause.catch(() => {});
       const { items, version } = await this.#list(signal);
       slices.replace(items);
-      yield read;
+      yield readList;
       for await (const event of this.#watch(version, signal)) {
         // The API server no longer has the changes since this resource version, so relist.
         if (event.type === 'ERROR') break;
         slices.applyEvent(event);
-        yield read;
+        yield readList;
       }
       await pause;
     }
@@ -155,9 +155,9 @@ export class KubernetesSource implements MirrorSource {
 async function loadServiceAccountCredentials(
   serviceAccountDir: string,
 ): Promise<Pick<DirectRequest, 'headers' | 'secureContext'>> {
-  const read = (name: string) => readFile(join(serviceAccountDir, name), 'utf8');
+  const readCredentialFile = (name: string) => readFile(join(serviceAccountDir, name), 'utf8');
   try {
-    const [token, ca] = [await read('token'), await read('ca.crt')];
+    const [token, ca] = [await readCredentialFile('token'), await readCredentialFile('ca.crt')];
     const headers = { authorization: `Bearer ${token.trim()}` };
     return { headers, secureContext: createSecureContext({ ca }) };
   } catch (error) {
@@ -266,9 +266,9 @@ export class EndpointSliceCache {
     const previousSlices = this.#slices;
     this.#slices = new Map();
     for (const slice of slices) {
-      const previous = previousSlices.get(sliceKey(slice));
-      if (previous?.version === slice.metadata.resourceVersion)
-        this.#slices.set(sliceKey(slice), previous);
+      const cachedSlice = previousSlices.get(sliceKey(slice));
+      if (cachedSlice?.version === slice.metadata.resourceVersion)
+        this.#slices.set(sliceKey(slice), cachedSlice);
       else this.#set(slice);
     }
   }
@@ -280,13 +280,13 @@ export class EndpointSliceCache {
 
   list(): SourceList {
     const slices = [...this.#slices.values()];
-    const withIpv4 = new Set(
+    const servicesWithIpv4 = new Set(
       slices.filter(({ addressType }) => addressType === 'IPv4').map(({ service }) => service),
     );
     // A dual-stack pod is in one slice per address family. Use only the IPv4 slices of such a
     // service.
     const selectedSlices = slices.filter(
-      ({ service, addressType }) => addressType !== 'IPv6' || !withIpv4.has(service),
+      ({ service, addressType }) => addressType !== 'IPv6' || !servicesWithIpv4.has(service),
     );
     const instancesByAddress = new Map<string, InstanceSpec>();
     for (const instance of selectedSlices.flatMap(({ instances }) => instances)) {
@@ -364,8 +364,8 @@ function isTcp(port: Port): port is NumberedPort {
  * the same Service.
  */
 function comparePorts(a: Port, b: Port): number {
-  const [first, second] = [a.name ?? '', b.name ?? ''];
-  return protocolRank(first) - protocolRank(second) || (first < second ? -1 : 1);
+  const [nameA, nameB] = [a.name ?? '', b.name ?? ''];
+  return protocolRank(nameA) - protocolRank(nameB) || (nameA < nameB ? -1 : 1);
 }
 
 function protocolRank(name: string): number {

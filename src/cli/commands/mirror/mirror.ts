@@ -98,17 +98,19 @@ export class Mirror {
    * afterwards.
    */
   async run(signal: AbortSignal): Promise<void> {
-    const stop = new AbortController();
-    const runSignal = AbortSignal.any([signal, stop.signal]);
+    const stopController = new AbortController();
+    const runSignal = AbortSignal.any([signal, stopController.signal]);
     runSignal.addEventListener('abort', () => this.#notifier.notify(), { once: true });
     this.#catalog = undefined;
     this.#pendingUpdate = undefined;
     // Not awaited, so that shutdown does not block on a pending request to the source.
     void this.#watchSource(runSignal);
     const loops = [this.#watchCatalog(runSignal), this.#reconcileLoop(runSignal)];
-    const results = await Promise.allSettled(loops.map((loop) => loop.finally(() => stop.abort())));
-    const failed = results.find((result) => result.status === 'rejected');
-    if (failed !== undefined) throw failed.reason;
+    const results = await Promise.allSettled(
+      loops.map((loop) => loop.finally(() => stopController.abort())),
+    );
+    const failedLoop = results.find((result) => result.status === 'rejected');
+    if (failedLoop !== undefined) throw failedLoop.reason;
   }
 
   async #watchCatalog(signal: AbortSignal): Promise<void> {
@@ -122,12 +124,14 @@ export class Mirror {
 
   async #watchSource(signal: AbortSignal): Promise<void> {
     for (let failures = 0; !signal.aborted; failures++) {
-      const attempt = new AbortController();
-      const abortAttempt = () => attempt.abort();
+      const attemptController = new AbortController();
+      const abortAttempt = () => attemptController.abort();
       let stableTimer: NodeJS.Timeout | undefined;
       try {
         let isFirst = true;
-        for await (const read of this.#source.watch(AbortSignal.any([signal, attempt.signal]))) {
+        for await (const read of this.#source.watch(
+          AbortSignal.any([signal, attemptController.signal]),
+        )) {
           stableTimer ??= setTimeout(() => {
             this.#reporter.reportReachable();
             failures = 0;
@@ -325,23 +329,23 @@ export async function runMirror(
   await client.ready();
   const election = client.election(childPath(MIRRORS_ROOT, tag));
   await checkRunningMirror(election, source, tag);
-  const interrupt = new AbortController();
-  const removeSignalHandlers = onSignals(terminationSignals(), () => interrupt.abort());
+  const interruptController = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), () => interruptController.abort());
   const mirror = new Mirror(client, source, tag);
-  const options = { value: source.name, signal: interrupt.signal };
+  const options = { value: source.name, signal: interruptController.signal };
   let code: number = EXIT.ok;
   try {
     await election.run(({ signal }) => mirror.run(signal), options);
   } catch (error) {
-    if (!interrupt.signal.aborted) code = reportFailure(error);
+    if (!interruptController.signal.aborted) code = reportFailure(error);
   }
   removeSignalHandlers();
-  const copies = `${count(mirror.size, 'instance')} of ${source.name}`;
+  const mirroredSummary = `${count(mirror.size, 'instance')} of ${source.name}`;
   const duration = describeDuration(MIRROR_SESSION_MS);
   if (mirror.size > 0)
     note(
       printable(
-        `rollcall: keeping ${copies} registered for another ${duration}, or until another mirror takes over`,
+        `rollcall: keeping ${mirroredSummary} registered for another ${duration}, or until another mirror takes over`,
       ),
     );
   return code;
@@ -401,8 +405,8 @@ export class DesiredInstances {
   /** Instances that the source no longer lists but that are still within their grace period. */
   readonly #missing = new Map<string, MissingInstance>();
 
-  constructor(existing: Specs) {
-    this.#specs = new Map(existing);
+  constructor(existingSpecs: Specs) {
+    this.#specs = new Map(existingSpecs);
   }
 
   get specs(): Specs {
@@ -417,17 +421,17 @@ export class DesiredInstances {
     return [...this.#missing.values()].filter(({ isRetained }) => isRetained).length;
   }
 
-  replace(listed: Specs, { nowMs, isFirst, graceMs }: UpdateContext): void {
-    const unlisted = [...this.#specs].filter(([path]) => !listed.has(path));
-    const newlyMissing = unlisted.filter(([path]) => !this.#missing.has(path));
+  replace(sourceSpecs: Specs, { nowMs, isFirst, graceMs }: UpdateContext): void {
+    const missingSpecs = [...this.#specs].filter(([path]) => !sourceSpecs.has(path));
+    const newlyMissing = missingSpecs.filter(([path]) => !this.#missing.has(path));
     const isMassLoss =
       newlyMissing.length >= MASS_DISCONNECT_SESSIONS_MIN &&
       newlyMissing.length > this.#specs.size * MASS_DISCONNECT_SHARE;
     const isRetained = isFirst || isMassLoss;
     const removeAtMs = nowMs + (isRetained ? MIRROR_MASS_LOSS_GRACE_MS : graceMs);
     for (const [path] of newlyMissing) this.#missing.set(path, { removeAtMs, isRetained });
-    for (const path of listed.keys()) this.#missing.delete(path);
-    this.#specs = new Map([...listed, ...unlisted]);
+    for (const path of sourceSpecs.keys()) this.#missing.delete(path);
+    this.#specs = new Map([...sourceSpecs, ...missingSpecs]);
     this.expireMissing(nowMs);
   }
 

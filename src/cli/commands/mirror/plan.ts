@@ -67,11 +67,11 @@ export function planReconciliation(
     .filter(([path]) => isFree(path))
     .map(([path, spec]): [string, PlannedClaim] => [path, { spec, takeover: isOurs(path) }]);
   const changes = [...toMirror].filter(([path, spec]) => {
-    const submitted = ownCopies.get(path);
+    const submittedSpec = ownCopies.get(path);
     return (
-      submitted !== undefined &&
-      submitted !== spec &&
-      serializeSpec(submitted) !== serializeSpec(spec)
+      submittedSpec !== undefined &&
+      submittedSpec !== spec &&
+      serializeSpec(submittedSpec) !== serializeSpec(spec)
     );
   });
   const orphanedCopies = [...catalog].filter(
@@ -169,8 +169,8 @@ export class InstanceCopier {
  * Throws unless all text fields are strings. The source's response is untrusted and may contain any
  * JSON value.
  */
-function assertStringFields({ service, id, tags, ...rest }: InstanceSpec): void {
-  const { address, protocol, basePath, zone } = rest;
+function assertStringFields({ service, id, tags, ...otherFields }: InstanceSpec): void {
+  const { address, protocol, basePath, zone } = otherFields;
   for (const value of [service, id, address, protocol, basePath, zone, ...Object.values(tags)])
     if (typeof value !== 'string')
       throw new Error(`${service}/${id} has ${JSON.stringify(value)} where a string is expected`);

@@ -46,10 +46,10 @@ export class ZooKeeperSource implements MirrorSource {
     try {
       await connection.request(SYNC, (writer) => writer.text(path));
       const nodes = new ServiceNodes(connection, path);
-      for (let changed: Iterable<string> = [path]; !signal.aborted; ) {
-        await nodes.readAll(changed);
+      for (let changedPaths: Iterable<string> = [path]; !signal.aborted; ) {
+        await nodes.readAll(changedPaths);
         yield () => nodes.list();
-        changed = await connection.changes();
+        changedPaths = await connection.changes();
       }
     } finally {
       signal.removeEventListener('abort', close);
@@ -88,10 +88,10 @@ class ServiceNodes {
     const dubboServices = services.filter(([, { isDubbo }]) => isDubbo);
     const instances: InstanceSpec[] = [];
     const unusable: string[] = [];
-    for (const [service, { instances: found }] of dubboServices.length > 0
+    for (const [service, { instances: instancesByNode }] of dubboServices.length > 0
       ? dubboServices
       : services)
-      for (const [name, spec] of found) {
+      for (const [name, spec] of instancesByNode) {
         if (spec !== undefined) instances.push(spec);
         else unusable.push(`${service}/${name}: the node contains no server address`);
       }
@@ -100,12 +100,12 @@ class ServiceNodes {
 
   /** Reads the given paths and any new descendants that are discovered below them. */
   async readAll(paths: Iterable<string>): Promise<void> {
-    for (let next = [...paths]; next.length > 0; ) {
+    for (let pendingPaths = [...paths]; pendingPaths.length > 0; ) {
       const discoveredPaths: string[] = [];
-      await forEachInBatches(next, ZOOKEEPER_CONCURRENT_REQUESTS_MAX, async (path) => {
+      await forEachInBatches(pendingPaths, ZOOKEEPER_CONCURRENT_REQUESTS_MAX, async (path) => {
         discoveredPaths.push(...(await this.#read(path)));
       });
-      next = discoveredPaths;
+      pendingPaths = discoveredPaths;
     }
   }
 
@@ -126,11 +126,11 @@ class ServiceNodes {
     // servers have stopped.
     if (names === undefined)
       throw new Error(`node ${this.#rootPath} does not exist: check the path`);
-    const existing = new Set(names);
+    const existingNames = new Set(names);
     for (const service of this.#services.keys())
-      if (!existing.has(service)) this.#services.delete(service);
-    const added = names.filter((name) => !this.#services.has(name));
-    return added.map((name) => childPath(this.#rootPath, name));
+      if (!existingNames.has(service)) this.#services.delete(service);
+    const addedNames = names.filter((name) => !this.#services.has(name));
+    return addedNames.map((name) => childPath(this.#rootPath, name));
   }
 
   async #readService(path: string): Promise<readonly string[]> {
@@ -140,14 +140,14 @@ class ServiceNodes {
       this.#services.delete(service);
       return [];
     }
-    const previous: InstancesByNode = this.#services.get(service)?.instances ?? new Map();
+    const previousInstances: InstancesByNode = this.#services.get(service)?.instances ?? new Map();
     if (hasDubboLayout(names)) {
-      this.#services.set(service, { isDubbo: true, instances: previous });
+      this.#services.set(service, { isDubbo: true, instances: previousInstances });
       return [childPath(path, DUBBO_PROVIDERS)];
     }
-    const retainedNames = names.filter((name) => previous.has(name));
+    const retainedNames = names.filter((name) => previousInstances.has(name));
     const instances: InstancesByNode = new Map(
-      retainedNames.map((name) => [name, previous.get(name)]),
+      retainedNames.map((name) => [name, previousInstances.get(name)]),
     );
     this.#services.set(service, { isDubbo: false, instances });
     return names.filter((name) => !instances.has(name)).map((name) => childPath(path, name));
@@ -156,18 +156,19 @@ class ServiceNodes {
   async #readProviders(path: string): Promise<void> {
     const urls = (await this.#getChildren(path)) ?? [];
     const service = lastPathSegment(parentPath(path)!);
-    const previous = this.#services.get(service)?.instances;
-    const read = (url: string) => previous?.get(url) ?? parseDubboInstance(service, url);
-    const instances: InstancesByNode = new Map(urls.map((url) => [url, read(url)]));
+    const previousInstances = this.#services.get(service)?.instances;
+    const parseProvider = (url: string) =>
+      previousInstances?.get(url) ?? parseDubboInstance(service, url);
+    const instances: InstancesByNode = new Map(urls.map((url) => [url, parseProvider(url)]));
     this.#services.set(service, { isDubbo: true, instances });
   }
 
   async #readInstance(path: string): Promise<void> {
     const response = await this.#requestWithWatch(GET_DATA, path);
     const [service, name] = [lastPathSegment(parentPath(path)!), lastPathSegment(path)];
-    const found = this.#services.get(service)?.instances;
-    if (response === undefined) found?.delete(name);
-    else found?.set(name, parseCuratorInstance(service, name, response.bytes()));
+    const serviceInstances = this.#services.get(service)?.instances;
+    if (response === undefined) serviceInstances?.delete(name);
+    else serviceInstances?.set(name, parseCuratorInstance(service, name, response.bytes()));
   }
 
   async #getChildren(path: string): Promise<string[] | undefined> {
@@ -227,8 +228,10 @@ export function parseCuratorInstance(
   const payload = asJsonObject(parseObject(data)?.payload);
   const metadata = parseRecord(payload?.metadata, asString);
   if (spec === undefined || Object.keys(metadata).length === 0) return spec;
-  const { zone, weight, instance_status: status, ...rest } = metadata;
-  const tags = Object.entries(rest).filter(([name]) => !name.startsWith(DUBBO_METADATA_PREFIX));
+  const { zone, weight, instance_status: status, ...otherMetadata } = metadata;
+  const tags = Object.entries(otherMetadata).filter(
+    ([name]) => !name.startsWith(DUBBO_METADATA_PREFIX),
+  );
   return {
     ...spec,
     protocol: parseDubboProtocol(metadata['dubbo.endpoints']) ?? spec.protocol,

@@ -204,15 +204,15 @@ async function keepRegistered(
   reportHealth: HealthReporter | undefined,
 ): Promise<void> {
   const stopHint = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
-  const done = new AbortController();
-  const removeSignalHandlers = onSignals(terminationSignals(), () => done.abort());
+  const stopController = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), () => stopController.abort());
   // Print only after the signal handlers are installed: a script that waits for this line may send
   // a signal immediately.
   printLine(`${describeRegistered(registration)}; ${stopHint}`);
-  registration.signal.addEventListener('abort', () => done.abort(), { once: true });
-  void logStateChanges(client, registration, done.signal);
-  void reportHealth?.(registration, done.signal);
-  await keepAliveUntilAbort(done.signal);
+  registration.signal.addEventListener('abort', () => stopController.abort(), { once: true });
+  void logStateChanges(client, registration, stopController.signal);
+  void reportHealth?.(registration, stopController.signal);
+  await keepAliveUntilAbort(stopController.signal);
   removeSignalHandlers();
   const { service, id } = registration;
   if (registration.signal.aborted) {
@@ -257,8 +257,8 @@ async function runAndRegister(
     state: 'STARTING',
     log: createStderrLogger(service),
   });
-  const rejection = await awaitInitialResponse(registrationLoop);
-  const finished = new AbortController();
+  const rejectionSignal = await awaitInitialResponse(registrationLoop);
+  const doneController = new AbortController();
   const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;
   const reportState =
     reportHealth ??
@@ -269,27 +269,29 @@ async function runAndRegister(
     async (registration) => {
       const { instance, revision } = registration;
       logRegistration(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
-      void logStateChanges(client, registration, finished.signal);
-      await reportState(registration, finished.signal);
+      void logStateChanges(client, registration, doneController.signal);
+      await reportState(registration, doneController.signal);
     },
     () => undefined,
   );
-  const end = await runProgram(commandLine, {
+  const programExit = await runProgram(commandLine, {
     environment: { ...process.env, PORT: String(target.port) },
-    terminateSignal: rejection,
+    terminateSignal: rejectionSignal,
     beforeTerminate: async (signal) => {
       note(`rollcall: ${service}: ${signal}: draining`);
-      finished.abort();
+      doneController.abort();
       await drain(registrationLoop);
     },
   });
-  finished.abort();
+  doneController.abort();
   await deregisterWithTimeout(registrationLoop);
-  if (rejection.aborted) throw rejection.reason;
+  if (rejectionSignal.aborted) throw rejectionSignal.reason;
   const outcome =
     registrationLoop.registration === undefined ? 'was never registered' : 'deregistered';
-  note(`rollcall: ${service}: ${outcome}, ${commandLine[0]} exited with ${end.signal ?? end.code}`);
-  return end;
+  note(
+    `rollcall: ${service}: ${outcome}, ${commandLine[0]} exited with ${programExit.signal ?? programExit.code}`,
+  );
+  return programExit;
 }
 
 /**
@@ -299,11 +301,11 @@ async function runAndRegister(
  * command keeps running.
  */
 async function awaitInitialResponse(registrationLoop: RegistrationLoop): Promise<AbortSignal> {
-  const rejection = new AbortController();
-  const started = registrationLoop.start(false);
-  started.catch((error: unknown) => rejection.abort(error));
-  await withTimeout(systemTime, INITIAL_RESPONSE_MS, started);
-  return rejection.signal;
+  const rejectionController = new AbortController();
+  const firstAttempt = registrationLoop.start(false);
+  firstAttempt.catch((error: unknown) => rejectionController.abort(error));
+  await withTimeout(systemTime, INITIAL_RESPONSE_MS, firstAttempt);
+  return rejectionController.signal;
 }
 
 /**
@@ -422,20 +424,20 @@ function createPortReporter(
   return async (registration, signal) => {
     const { address, port } = getListenAddress(registration.instance);
     const hosts = [...new Set([address, ...LOOPBACK_ADDRESSES])];
-    const finished = new AbortController();
+    const doneController = new AbortController();
     void warnIfSlowToListen(
       registration,
       { hosts, port },
-      AbortSignal.any([signal, finished.signal]),
+      AbortSignal.any([signal, doneController.signal]),
     );
-    const firstAccepting = await waitForOpenPort(hosts, port, signal);
-    finished.abort();
-    if (firstAccepting === undefined) return;
+    const firstOpenHost = await waitForOpenPort(hosts, port, signal);
+    doneController.abort();
+    if (firstOpenHost === undefined) return;
     // Probe the registered address again: the server may have started listening between two probes.
     const listeningHost =
-      firstAccepting === address || (await acceptsConnections(address, port))
+      firstOpenHost === address || (await acceptsConnections(address, port))
         ? address
-        : firstAccepting;
+        : firstOpenHost;
     const shouldChangeAddress =
       listeningHost !== address && isLoopback(address) && !hasExplicitAddress;
     if (!shouldChangeAddress && listeningHost !== address)

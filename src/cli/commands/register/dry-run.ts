@@ -74,7 +74,7 @@ async function preview(client: Client, registerArgs: RegisterArgs): Promise<void
   const target = await resolveTarget(registerArgs.target, targetOptions);
   const { spec, response } = await previewCandidateIds(client, target, registerArgs);
   const holder = await findHolder(client, spec).catch(hideIfDenied);
-  const [urlField, ...rest] = describeSpec(spec);
+  const [urlField, ...otherFields] = describeSpec(spec);
   const addressReason = target.detectedAddress?.reason ?? `set by ${getAddressFlag(registerArgs)}`;
   const rejection = 'code' in response ? describeFailure(response, '') : undefined;
   const outcome =
@@ -83,7 +83,7 @@ async function preview(client: Client, registerArgs: RegisterArgs): Promise<void
   const fields = [
     urlField!,
     ['address', addressReason],
-    ...rest,
+    ...otherFields,
     ['lifetime', describeLifetime(registerArgs)],
   ] as const;
   for (const line of renderFields([...fields, ['ID', describeHolder(holder)], ['result', outcome]]))
@@ -115,12 +115,12 @@ async function fetchClusterAddresses(client: Client): Promise<ClusterAddresses> 
  */
 async function previewCandidateIds(
   client: Client,
-  { spec: first, ids }: ResolvedTarget,
+  { spec: baseSpec, ids }: ResolvedTarget,
   { options }: RegisterArgs,
 ) {
   const { takeover, static: isStatic } = options;
   for (let i = 0; ; i++) {
-    const spec = { ...first, id: ids[i]! };
+    const spec = { ...baseSpec, id: ids[i]! };
     const pendingPreview = client.admin.previewRegister(spec, { takeover, static: isStatic });
     const response = await pendingPreview.catch(asRejection);
     if (i === ids.length - 1 || !isRollcallError(response, 'ID_IN_USE')) return { spec, response };

@@ -105,8 +105,8 @@ export function validateFlagCombination({ service, commandLine, flags }: Registe
     );
   }
   if (flags.state !== undefined && (isWrapped || flags.check !== undefined)) {
-    const conflicting = isWrapped ? 'COMMAND' : '--check';
-    throw new UsageError(`--state cannot be combined with ${conflicting}`, 'omit --state');
+    const conflictingArgument = isWrapped ? 'COMMAND' : '--check';
+    throw new UsageError(`--state cannot be combined with ${conflictingArgument}`, 'omit --state');
   }
 }
 

@@ -76,8 +76,8 @@ async function runRender(
 }
 
 async function loadRendering(templateArg: string): Promise<Rendering> {
-  const [path = '', out, ...rest] = templateArg.split(':');
-  if (path === '' || out === '' || rest.length > 0)
+  const [path = '', outputPath, ...extraParts] = templateArg.split(':');
+  if (path === '' || outputPath === '' || extraParts.length > 0)
     throw new UsageError(
       `"${templateArg}" is not TEMPLATE or TEMPLATE:OUT`,
       'specify a template, optionally followed by :OUT',
@@ -85,7 +85,11 @@ async function loadRendering(templateArg: string): Promise<Rendering> {
   const { parseTemplate } = await import('./template.js');
   const text = await readFile(path, 'utf8');
   try {
-    return { template: parseTemplate(text), out: out && resolve(out), path: resolve(path) };
+    return {
+      template: parseTemplate(text),
+      out: outputPath && resolve(outputPath),
+      path: resolve(path),
+    };
   } catch (error) {
     throw new UsageError(`${path}: ${(error as Error).message}`, 'see `rollcall render --help`');
   }

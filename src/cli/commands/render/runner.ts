@@ -66,12 +66,12 @@ export async function runRenderLoop(
     watchSplit(client, service, serviceData, signal),
   ]);
   const isComplete = () => Object.values(serviceData).every(({ size }) => size === services.size);
-  const latest = coalesceLatest(sources, plan.debounceMs, isComplete);
+  const updates = coalesceLatest(sources, plan.debounceMs, isComplete);
   const renderer = new Renderer(plan);
-  let pendingUpdate: ReturnType<typeof latest.next> | undefined;
+  let pendingUpdate: ReturnType<typeof updates.next> | undefined;
   for (let failures = 0; !signal.aborted; ) {
     // Keep one `next()` call pending: the iterator delivers updates only on demand.
-    pendingUpdate ??= latest.next();
+    pendingUpdate ??= updates.next();
     const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
     const update =
       failures === 0 ? await pendingUpdate : await withTimeout(systemTime, pauseMs, pendingUpdate);
@@ -107,13 +107,13 @@ async function* watchInstances(
   serviceData: ServiceData,
   signal: AbortSignal,
 ) {
-  let reported: ReadonlySet<string> = new Set();
+  let reportedWarnings: ReadonlySet<string> = new Set();
   for await (const { event, instances } of watchInstanceChanges(client, service, signal)) {
     if (event.more === true) continue;
     const warnings = collectWarnings(service, instances);
     for (const warning of warnings)
-      if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
-    reported = new Set(warnings);
+      if (!reportedWarnings.has(warning)) note(printable(`rollcall: ${warning}`));
+    reportedWarnings = new Set(warnings);
     // Suggest similar service names only if the initial instance list is empty. If the service has
     // had instances, its name is not a typo.
     if (instances.length === 0 && event.type === 'snapshot')

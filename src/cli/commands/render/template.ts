@@ -184,10 +184,15 @@ function mergeByAddress(instances: readonly Instance[]): Instance[] {
   const byAddress = new Map<string, Instance>();
   for (const instance of instances) {
     const hostPort = formatHostPort(instance.address, instance.port);
-    const first = byAddress.get(hostPort);
+    const existingServer = byAddress.get(hostPort);
     const representative =
-      first === undefined || (first.suspect && !instance.suspect) ? instance : first;
-    byAddress.set(hostPort, { ...representative, weight: (first?.weight ?? 0) + instance.weight });
+      existingServer === undefined || (existingServer.suspect && !instance.suspect)
+        ? instance
+        : existingServer;
+    byAddress.set(hostPort, {
+      ...representative,
+      weight: (existingServer?.weight ?? 0) + instance.weight,
+    });
   }
   return [...byAddress.values()];
 }

@@ -76,9 +76,9 @@ const WIDE_COLUMNS: readonly Column<NodeVersion>[] = [
   { title: 'REPLACE REASON', value: ({ end }) => end?.reason ?? '' },
 ];
 
-function formatValidUntil(end: NodeVersion['end'], now: number): string {
-  if (end === undefined) return 'now';
-  return `${describeTime(end.time, now)}${end.deleted ? ', deleted' : ''}`;
+function formatValidUntil(replacement: NodeVersion['end'], now: number): string {
+  if (replacement === undefined) return 'now';
+  return `${describeTime(replacement.time, now)}${replacement.deleted ? ', deleted' : ''}`;
 }
 
 async function runHistory(client: Client, path: string, options: HistoryOptions): Promise<void> {
@@ -115,9 +115,12 @@ async function purgeHistory(
   path: string,
   { purge, reason }: Pick<HistoryOptions, 'purge' | 'reason'>,
 ): Promise<void> {
-  const value = purge === true ? undefined : purge;
+  const revisionToPurge = purge === true ? undefined : purge;
   try {
-    const { values, revision } = await client.admin.purgeHistory(path, { value, reason });
+    const { values, revision } = await client.admin.purgeHistory(path, {
+      value: revisionToPurge,
+      reason,
+    });
     printText(`${path}: ${count(values, 'previous value')} erased, revision ${revision}`);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
@@ -134,12 +137,12 @@ export function addDiff(group: Command): void {
     .output()
     .quickAction(async (client, path: string, revision: number | undefined, { output }: Flags) => {
       const values = await fetchHistory(client, path);
-      const current = values[0]!.end === undefined ? values[0] : undefined;
-      const from =
+      const currentVersion = values[0]!.end === undefined ? values[0] : undefined;
+      const oldVersion =
         revision === undefined
           ? values.find(({ end }) => end !== undefined)
           : findVersion(values, revision);
-      if (from === undefined)
+      if (oldVersion === undefined)
         throw new Failure(
           `no previous value of ${path} is retained`,
           'see `rollcall tree history --help`',
@@ -147,12 +150,12 @@ export function addDiff(group: Command): void {
       if (isDataFormat(output)) {
         const row = {
           path,
-          from: toVersionJson(from),
-          to: current === undefined ? null : toVersionJson(current),
+          from: toVersionJson(oldVersion),
+          to: currentVersion === undefined ? null : toVersionJson(currentVersion),
         };
         return printObject(row, output);
       }
-      await printDifference(path, from, current);
+      await printDifference(path, oldVersion, currentVersion);
     })
     .examples([
       ['/config/limits', 'the last change'],
@@ -166,8 +169,8 @@ export function addDiff(group: Command): void {
  * revisions.
  */
 function findVersion(values: readonly NodeVersion[], revision: number): NodeVersion {
-  const found = values.find((value) => value.revision === revision);
-  if (found !== undefined) return found;
+  const matchingVersion = values.find((value) => value.revision === revision);
+  if (matchingVersion !== undefined) return matchingVersion;
   const availableRevisions = values.map((value) => value.revision).join(', ');
   throw new Failure(
     `the value of revision ${revision} is not in the history`,
@@ -177,26 +180,33 @@ function findVersion(values: readonly NodeVersion[], revision: number): NodeVers
 
 async function printDifference(
   path: string,
-  from: NodeVersion,
-  to: NodeVersion | undefined,
+  oldVersion: NodeVersion,
+  newVersion: NodeVersion | undefined,
 ): Promise<void> {
-  const [before, after] = [decodeText(from.data), to === undefined ? '' : decodeText(to.data)];
-  if (before === undefined || after === undefined) {
-    const sizes = [from, to].map((value) => describeSize(value?.data.length ?? 0)).join(' and ');
+  const [oldContent, newContent] = [
+    decodeText(oldVersion.data),
+    newVersion === undefined ? '' : decodeText(newVersion.data),
+  ];
+  if (oldContent === undefined || newContent === undefined) {
+    const sizes = [oldVersion, newVersion]
+      .map((value) => describeSize(value?.data.length ?? 0))
+      .join(' and ');
     return printText(`${path}: binary values of ${sizes}`);
   }
-  if (before === after && to !== undefined)
-    return printText(`${path}: identical at revisions ${from.revision} and ${to.revision}`);
+  if (oldContent === newContent && newVersion !== undefined)
+    return printText(
+      `${path}: identical at revisions ${oldVersion.revision} and ${newVersion.revision}`,
+    );
   const { createTwoFilesPatch, FILE_HEADERS_ONLY } = await import('diff');
   const names = [
-    formatDiffLabel(path, from),
-    to === undefined ? 'deleted' : formatDiffLabel(path, to),
+    formatDiffLabel(path, oldVersion),
+    newVersion === undefined ? 'deleted' : formatDiffLabel(path, newVersion),
   ] as const;
   const options = { headerOptions: FILE_HEADERS_ONLY };
   // If neither value ends with a newline, add one to both, so that the diff omits "No newline at
   // end of file".
-  const trailingNewline = [before, after].some((text) => text.endsWith('\n')) ? '' : '\n';
-  const [oldText, newText] = [before, after].map((text) =>
+  const trailingNewline = [oldContent, newContent].some((text) => text.endsWith('\n')) ? '' : '\n';
+  const [oldText, newText] = [oldContent, newContent].map((text) =>
     text === '' ? '' : text + trailingNewline,
   );
   const patch = createTwoFilesPatch(...names, oldText!, newText!, undefined, undefined, options);
@@ -226,21 +236,25 @@ export function addRestore(group: Command): void {
     .quickAction(async (client, path: string, revision: number, { reason, dryRun }: Flags) => {
       const values = await fetchHistory(client, path);
       const value = findVersion(values, revision);
-      const current = values[0]!.end === undefined ? values[0] : undefined;
-      if (current !== undefined && Buffer.compare(value.data, current.data) === 0)
-        return printText(`${path} already has that value, since revision ${current.revision}`);
+      const currentVersion = values[0]!.end === undefined ? values[0] : undefined;
+      if (currentVersion !== undefined && Buffer.compare(value.data, currentVersion.data) === 0)
+        return printText(
+          `${path} already has that value, since revision ${currentVersion.revision}`,
+        );
       if (dryRun) {
         const effect =
-          current === undefined ? 'as a new node' : `replacing ${describePayload(current)}`;
+          currentVersion === undefined
+            ? 'as a new node'
+            : `replacing ${describePayload(currentVersion)}`;
         return printText(`${path} would be set to ${describePayload(value)}, ${effect}`);
       }
-      if (current === undefined) await createParents(client, path);
+      if (currentVersion === undefined) await createParents(client, path);
       const write =
-        current === undefined
+        currentVersion === undefined
           ? buildCreateTransaction(path, value)
-          : buildReplaceTransaction(path, value, current);
-      const written = toWriteResult(await client.transact(write, auditInfo({ reason })));
-      const { version, revision: newRevision } = written;
+          : buildReplaceTransaction(path, value, currentVersion);
+      const writeResult = toWriteResult(await client.transact(write, auditInfo({ reason })));
+      const { version, revision: newRevision } = writeResult;
       printText(
         `${path} version ${version}, revision ${newRevision}: restored the value of revision ${revision}`,
       );
@@ -253,7 +267,8 @@ export function addRestore(group: Command): void {
 }
 
 function buildReplaceTransaction(path: string, { data }: NodeVersion, { revision }: NodeVersion) {
-  return (t: Transaction) => t.check(path, { modifyRevision: revision }).set(path, data);
+  return (transaction: Transaction) =>
+    transaction.check(path, { modifyRevision: revision }).set(path, data);
 }
 
 /** Builds a transaction that recreates a deleted node with its previous data and ACL. */
@@ -263,5 +278,5 @@ function buildCreateTransaction(path: string, { data, acl }: NodeVersion) {
     const hint = `create it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
     throw new Failure(`${path} had an ACL that you are not permitted to read in full`, hint);
   }
-  return (t: Transaction) => t.create(path, data, { acl });
+  return (transaction: Transaction) => transaction.create(path, data, { acl });
 }

@@ -53,28 +53,28 @@ export function addQuota(group: Command): void {
 async function readQuotas(client: Client, path: string | undefined): Promise<readonly QuotaView[]> {
   const quotas = await client.admin.quotas();
   if (path === undefined) return quotas;
-  const matching = quotas.filter((quota) => quota.path === path);
-  if (matching.length === 0) throw createNoQuotaError(quotas, path);
-  return matching;
+  const matchingQuotas = quotas.filter((quota) => quota.path === path);
+  if (matchingQuotas.length === 0) throw createNoQuotaError(quotas, path);
+  return matchingQuotas;
 }
 
 async function changeQuota(client: Client, path: string, options: QuotaOptions): Promise<void> {
   const quotas = await client.admin.quotas();
-  const before = quotas.find((quota) => quota.path === path);
+  const existingQuota = quotas.find((quota) => quota.path === path);
   if (options.remove) {
-    if (before === undefined) throw createNoQuotaError(quotas, path);
+    if (existingQuota === undefined) throw createNoQuotaError(quotas, path);
     const revision = await client.admin.setQuota(path, {});
     printText(`${path} quota removed, revision ${revision}`);
     return;
   }
   if ((await client.get(path)) === undefined) throw await nodeNotFoundError(client, path);
-  const maxNodes = options.nodes ?? before?.maxNodes;
-  const maxBytes = options.bytes ?? before?.maxBytes;
+  const maxNodes = options.nodes ?? existingQuota?.maxNodes;
+  const maxBytes = options.bytes ?? existingQuota?.maxBytes;
   const setQuota = () => client.admin.setQuota(path, { maxNodes, maxBytes });
   const revision = await withPathHint(client, path, setQuota);
-  const after = (await client.admin.quotas()).find((quota) => quota.path === path);
-  const used = after === undefined ? '' : `: ${describeQuota(after)}`;
-  printText(`${path} quota set, revision ${revision}${used}`);
+  const updatedQuota = (await client.admin.quotas()).find((quota) => quota.path === path);
+  const usageSuffix = updatedQuota === undefined ? '' : `: ${describeQuota(updatedQuota)}`;
+  printText(`${path} quota set, revision ${revision}${usageSuffix}`);
 }
 
 function createNoQuotaError(quotas: readonly QuotaView[], path: string): Exit {
@@ -101,8 +101,8 @@ export function formatNodeUsage({
 }
 
 function formatByteUsage({ bytes, maxBytes }: QuotaView): string {
-  const used = describeSize(bytes);
-  return maxBytes === 0 ? used : `${used} of ${describeSize(maxBytes)}`;
+  const usedSize = describeSize(bytes);
+  return maxBytes === 0 ? usedSize : `${usedSize} of ${describeSize(maxBytes)}`;
 }
 
 type DuOptions = Flags & { readonly depth: number };
@@ -187,11 +187,11 @@ export class UsageAggregator {
   add(path: string, bytes: number): void {
     if (!isWithin(path, this.#root)) return;
     this.#addToSum(this.#root, bytes);
-    let end = this.#root === ROOT ? 0 : this.#root.length;
-    for (let level = 1; level <= this.#depth && end < path.length && path !== ROOT; level++) {
-      const slash = path.indexOf('/', end + 1);
-      end = slash < 0 ? path.length : slash;
-      this.#addToSum(path.slice(0, end), bytes);
+    let prefixEnd = this.#root === ROOT ? 0 : this.#root.length;
+    for (let level = 1; level <= this.#depth && prefixEnd < path.length && path !== ROOT; level++) {
+      const slash = path.indexOf('/', prefixEnd + 1);
+      prefixEnd = slash < 0 ? path.length : slash;
+      this.#addToSum(path.slice(0, prefixEnd), bytes);
     }
   }
 

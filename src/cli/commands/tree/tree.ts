@@ -41,7 +41,7 @@ import { addCreate, addRm, addSet } from './write.js';
 
 export function addTree(program: Command): void {
   const group = program.child('tree', 'read, change and watch nodes of the tree');
-  for (const add of [
+  for (const addSubcommand of [
     addLs,
     addGet,
     addSet,
@@ -57,7 +57,7 @@ export function addTree(program: Command): void {
     addExport,
     addImport,
   ]) {
-    add(group);
+    addSubcommand(group);
   }
   group.examples([
     ['ls /', 'list the top-level nodes'],
@@ -108,12 +108,12 @@ async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): P
 
 async function printDetailed(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
   const { limit = Infinity, recursive, output } = options;
-  const fetched = await takeFirst(nodes, limit + 1);
-  const page = fetched.slice(0, limit);
-  const row = ({ path, stat }: TreeNode) => ({ path, ...toStatJson(stat) });
-  if (isDataFormat(output)) await printList(page.map(row), output);
+  const fetchedNodes = await takeFirst(nodes, limit + 1);
+  const page = fetchedNodes.slice(0, limit);
+  const toJsonRow = ({ path, stat }: TreeNode) => ({ path, ...toStatJson(stat) });
+  if (isDataFormat(output)) await printList(page.map(toJsonRow), output);
   else printTable(nodeColumns(recursive === true, Date.now()), page);
-  if (fetched.length > page.length) warnTruncated(limit);
+  if (fetchedNodes.length > page.length) warnTruncated(limit);
 }
 
 function warnTruncated(limit: number): void {

@@ -89,11 +89,11 @@ export function createTreeEventFormatter(
     isStale = event.type === 'stale';
     switch (event.type) {
       case 'snapshot': {
-        const gap = describeResync(event, clusterEpoch);
+        const resyncNote = describeResync(event, clusterEpoch);
         clusterEpoch = event.clusterEpoch;
-        const head = `${timeOfDay} snapshot ${printable(path)}  ${count(event.nodes.length, 'node')}${gap}`;
+        const headerLine = `${timeOfDay} snapshot ${printable(path)}  ${count(event.nodes.length, 'node')}${resyncNote}`;
         const nodes = event.nodes.map((node) => ({ type: '', text: formatNodeLine(node) }));
-        return [{ type: event.type, text: `${head}  rev ${event.revision}` }, ...nodes];
+        return [{ type: event.type, text: `${headerLine}  rev ${event.revision}` }, ...nodes];
       }
       case 'change':
         return event.changes.map((change) => formatChangeLine(change, timeOfDay, event.revision));

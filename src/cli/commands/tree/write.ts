@@ -100,7 +100,9 @@ async function setData(
   path: string,
   { bytes, auditInfo, version }: DataChange,
 ): Promise<WriteResult> {
-  return toWriteResult(await client.transact((t) => t.set(path, bytes, { version }), auditInfo));
+  return toWriteResult(
+    await client.transact((transaction) => transaction.set(path, bytes, { version }), auditInfo),
+  );
 }
 
 async function setOrCreate(
@@ -117,7 +119,10 @@ async function setOrCreate(
     try {
       await createParents(client, path);
       return toWriteResult(
-        await client.transact((t) => t.create(path, change.bytes), change.auditInfo),
+        await client.transact(
+          (transaction) => transaction.create(path, change.bytes),
+          change.auditInfo,
+        ),
       );
     } catch (error) {
       if (!isRollcallError(error, 'NODE_EXISTS') || attempt === ATTEMPTS_MAX) throw error;
@@ -140,7 +145,7 @@ exits; the exit code is then that of COMMAND. If the node is lost earlier, COMMA
 
 export function addCreate(group: Command): void {
   const kinds = ['ephemeral', 'container', 'ttl'];
-  const otherKinds = (kind: string) => kinds.filter((other) => other !== kind);
+  const otherKinds = (kind: string) => kinds.filter((otherKind) => otherKind !== kind);
   const command: Command = group
     .child('create', 'create a node and print its path')
     .argument('<path>', 'path of the new node', parseNewPath)
@@ -173,8 +178,8 @@ export function addCreate(group: Command): void {
     .timeout()
     .action((path: string, ...[data, words, flags]: [string?, string[]?, CreateFlags?]) => {
       const positionals = data === undefined ? [] : [data, ...(words ?? [])];
-      const split = splitCommand(positionals, flags?.ephemeral ? process.argv : []);
-      return runCreate(command, { path, ...split, flags: flags ?? {} });
+      const dataAndCommand = splitCommand(positionals, flags?.ephemeral ? process.argv : []);
+      return runCreate(command, { path, ...dataAndCommand, flags: flags ?? {} });
     })
     .examples([
       ["/config/limits '{}' --parents", 'also create missing parents'],
@@ -218,8 +223,8 @@ async function runCreate(command: Command, request: CreateRequest): Promise<void
   const data = await readPayload(text);
   await withClient(command, async (client) => {
     if (flags.ephemeral) return createEphemeral(client, request, data);
-    const created = await client.create(path, data, createOptions(flags));
-    printText(created.path);
+    const createdNode = await client.create(path, data, createOptions(flags));
+    printText(createdNode.path);
   });
 }
 
@@ -229,17 +234,17 @@ async function createEphemeral(
   data: Uint8Array,
 ): Promise<void> {
   await using session = await client.session();
-  const created = await session.create(path, data, createOptions(flags));
+  const createdNode = await session.create(path, data, createOptions(flags));
   // Print to stderr, because stdout belongs to the wrapped command.
   if (commandLine.length > 0)
-    note(`rollcall: created ${printable(created.path)}; it exists until this command exits`);
+    note(`rollcall: created ${printable(createdNode.path)}; it exists until this command exits`);
   const holdResult = keepSessionOpen(session, commandLine);
   // Print only now that the signal handlers are installed: a script that waits for this line may
   // send a signal immediately.
-  if (commandLine.length === 0) printText(created.path);
+  if (commandLine.length === 0) printText(createdNode.path);
   const { code, signal, lostReason } = await holdResult;
   if (lostReason !== undefined)
-    throw new Failure(`the ephemeral node ${created.path} was lost: ${lostReason}`);
+    throw new Failure(`the ephemeral node ${createdNode.path} was lost: ${lostReason}`);
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
@@ -262,19 +267,19 @@ function createOptions(flags: CreateFlags): api.CreateOptions {
  */
 async function keepSessionOpen(session: api.Session, commandLine: readonly string[]) {
   const { signal: sessionSignal } = session;
-  const end = await (commandLine.length === 0
+  const programExit = await (commandLine.length === 0
     ? waitForSignalOrSessionLoss(sessionSignal)
     : runProgram(commandLine, { terminateSignal: sessionSignal }));
   return {
-    ...end,
+    ...programExit,
     lostReason: sessionSignal.aborted ? describeAbortReason(sessionSignal) : undefined,
   };
 }
 
 async function waitForSignalOrSessionLoss(sessionSignal: AbortSignal): Promise<ProgramExit> {
-  const interrupt = new AbortController();
-  const removeSignalHandlers = onSignals(terminationSignals(), () => interrupt.abort());
-  await keepAliveUntilAbort(AbortSignal.any([sessionSignal, interrupt.signal]));
+  const interruptController = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), () => interruptController.abort());
+  await keepAliveUntilAbort(AbortSignal.any([sessionSignal, interruptController.signal]));
   removeSignalHandlers();
   return { code: 0, signal: undefined };
 }
@@ -343,8 +348,8 @@ async function previewRemoval(client: api.Client, path: string, options: Flags):
   if (node === undefined) throw await nodeNotFoundError(client, path);
   checkRemovable(node, options);
   const totals = await summarizeSubtree(client, path);
-  const ephemeral = totals.ephemeral === 0 ? '' : `, ${totals.ephemeral} ephemeral`;
-  const summary = `${count(totals.nodes, 'node')}, ${describeSize(totals.bytes)}${ephemeral}`;
+  const ephemeralSuffix = totals.ephemeral === 0 ? '' : `, ${totals.ephemeral} ephemeral`;
+  const summary = `${count(totals.nodes, 'node')}, ${describeSize(totals.bytes)}${ephemeralSuffix}`;
   printText(`${path} would be removed: ${summary}`);
   for (const impact of await computeImpact(client, toInstanceNames(totals.instances))) {
     printText(describeImpact(impact));
@@ -453,19 +458,19 @@ async function removeChildren(
   path: string,
   progress: RemovalProgress,
 ): Promise<void> {
-  let after: string | undefined;
+  let pageCursor: string | undefined;
   do {
-    const { nodes, next } = await client.list(path, { after, limit: PAGE_NODES_MAX });
+    const { nodes, next } = await client.list(path, { after: pageCursor, limit: PAGE_NODES_MAX });
     await removeLeaves(
       client,
       nodes.filter(({ stat }) => stat.childCount === 0),
       progress,
     );
-    for (const { path: child, stat } of nodes) {
-      if (stat.childCount > 0) await removeChild(client, child, progress);
+    for (const { path: childNodePath, stat } of nodes) {
+      if (stat.childCount > 0) await removeChild(client, childNodePath, progress);
     }
-    after = next;
-  } while (after !== undefined);
+    pageCursor = next;
+  } while (pageCursor !== undefined);
 }
 
 async function removeChild(
@@ -492,8 +497,8 @@ async function removeLeaves(
 ): Promise<void> {
   if (leaves.length === 0) return;
   try {
-    const { revision } = await client.transact((t) => {
-      for (const { path } of leaves) t.delete(path);
+    const { revision } = await client.transact((transaction) => {
+      for (const { path } of leaves) transaction.delete(path);
     }, progress.auditInfo);
     recordRemoval(progress, leaves.length, revision);
   } catch (error) {

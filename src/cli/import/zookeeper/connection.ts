@@ -220,18 +220,18 @@ export class ZooKeeperConnection {
     // Do not match events and ping responses to pending requests. A Rollcall member may respond to
     // a ping out of order.
     if (xid === EVENT_XID || xid === PING_XID) return;
-    const next = this.#takePending();
-    if (code === OK) next?.resolve(reader);
-    else next?.reject(new ZooKeeperError(code));
+    const pendingRequest = this.#takePending();
+    if (code === OK) pendingRequest?.resolve(reader);
+    else pendingRequest?.reject(new ZooKeeperError(code));
   }
 
   #takePending(): PendingRequest | undefined {
-    const next = this.#pending[this.#completedCount++];
+    const pendingRequest = this.#pending[this.#completedCount++];
     if (this.#completedCount === this.#pending.length) {
       this.#pending = [];
       this.#completedCount = 0;
     }
-    return next;
+    return pendingRequest;
   }
 
   #onEvent(event: JuteReader): void {

@@ -99,13 +99,13 @@ function validateTlsSettings(
   settings: PeerAuthSettings,
   label: (name: string) => string,
 ): string[] {
-  const missing = TLS_FILES.filter((name) => settings[name] === undefined);
+  const missingSettings = TLS_FILES.filter((name) => settings[name] === undefined);
   const firstConfigured = [...TLS_FILES, 'tls' as const].find(
     (name) => settings[name] !== undefined,
   );
-  if (firstConfigured === undefined || missing.length === 0) return [];
+  if (firstConfigured === undefined || missingSettings.length === 0) return [];
   return [
-    `${label(firstConfigured)} also requires ${missing.map((name) => `--${name}`).join(' and ')}`,
+    `${label(firstConfigured)} also requires ${missingSettings.map((name) => `--${name}`).join(' and ')}`,
   ];
 }
 

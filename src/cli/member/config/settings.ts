@@ -172,7 +172,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   'max-connections': integerUpTo(1_000_000),
   'backup-dir': DIRECTORY_SCHEMA,
   'backup-every': stringSchema(
-    (every) => (parseDuration(every) ?? 0) >= BACKUP_EVERY_MS_MIN,
+    (intervalText) => (parseDuration(intervalText) ?? 0) >= BACKUP_EVERY_MS_MIN,
     'must be a duration of at least one minute, such as 1h',
   ),
   'backup-keep': integerUpTo(10_000),
@@ -249,26 +249,26 @@ export const toFlagName = (name: string): string => `--${name}`;
 export const toEnvVariableName = (name: string): string =>
   `ROLLCALL_${name.toUpperCase().replaceAll('-', '_')}`;
 
-export function parseSettings(raw: RawSettings): ParsedOptions {
+export function parseSettings(rawSettings: RawSettings): ParsedOptions {
   const isRequired = (name: string) =>
-    REQUIRED.includes(name) && !(name === 'initial-members' && raw.join !== undefined);
-  const parsed = SETTING_NAMES.map(
-    (name) => [name, parseSetting(name, raw[name], isRequired(name))] as const,
+    REQUIRED.includes(name) && !(name === 'initial-members' && rawSettings.join !== undefined);
+  const parsedSettings = SETTING_NAMES.map(
+    (name) => [name, parseSetting(name, rawSettings[name], isRequired(name))] as const,
   );
-  const errors = parsed.flatMap(([, { errors }]) => errors);
+  const errors = parsedSettings.flatMap(([, { errors }]) => errors);
   if (errors.length > 0) return { ok: false, errors };
-  const values = Object.fromEntries(parsed.map(([name, { value }]) => [name, value]));
-  return resolveSettings(values as Settings, raw);
+  const values = Object.fromEntries(parsedSettings.map(([name, { value }]) => [name, value]));
+  return resolveSettings(values as Settings, rawSettings);
 }
 
-function parseSetting(name: string, raw: RawSetting | undefined, isRequired: boolean) {
-  if (raw === undefined) {
+function parseSetting(name: string, rawSetting: RawSetting | undefined, isRequired: boolean) {
+  if (rawSetting === undefined) {
     return { value: DEFAULTS[name], errors: isRequired ? [describeMissingSetting(name)] : [] };
   }
-  const { label, value } = raw;
-  const parsed = v.safeParse(SETTINGS[name]!, value);
-  if (parsed.success) return { value: parsed.output, errors: [] };
-  return { errors: parsed.issues.map((issue) => `${label} ${formatIssue(issue, value)}`) };
+  const { label, value } = rawSetting;
+  const parseResult = v.safeParse(SETTINGS[name]!, value);
+  if (parseResult.success) return { value: parseResult.output, errors: [] };
+  return { errors: parseResult.issues.map((issue) => `${label} ${formatIssue(issue, value)}`) };
 }
 
 function describeMissingSetting(name: string): string {
@@ -287,11 +287,11 @@ function formatIssue({ type, message }: v.GenericIssue, value: unknown): string 
 }
 
 /** Validates the constraints between settings and, if they hold, builds the member options. */
-function resolveSettings(settings: Settings, raw: RawSettings): ParsedOptions {
-  const label = (name: string): string => raw[name]?.label ?? toFlagName(name);
-  const self = findSelfInInitialMembers(settings) ?? resolveJoiningMember(settings, label);
-  if (typeof self === 'string') return { ok: false, errors: [self] };
-  const { port: ownPeerPort } = splitAddress(self.peerAddress)!;
+function resolveSettings(settings: Settings, rawSettings: RawSettings): ParsedOptions {
+  const label = (name: string): string => rawSettings[name]?.label ?? toFlagName(name);
+  const localMember = findSelfInInitialMembers(settings) ?? resolveJoiningMember(settings, label);
+  if (typeof localMember === 'string') return { ok: false, errors: [localMember] };
+  const { port: ownPeerPort } = splitAddress(localMember.peerAddress)!;
   const resolvedSettings: Settings = {
     ...settings,
     ...resolveTlsFiles(settings['tls-dir'], settings.name, settings),
@@ -305,13 +305,13 @@ function resolveSettings(settings: Settings, raw: RawSettings): ParsedOptions {
     ...validateDistinctPorts(listeners.map(getPortSettingName), resolvedSettings, label),
     ...validatePeerAuthSettings(resolvedSettings, label),
     ...validateExposure(resolvedSettings, listeners, label),
-    ...validateProtocolSettings(raw),
-    ...validateBackupSettings((name) => raw[name]?.label),
+    ...validateProtocolSettings(rawSettings),
+    ...validateBackupSettings((name) => rawSettings[name]?.label),
   ];
   if (errors.length > 0) return { ok: false, errors };
   return {
     ok: true,
-    options: toMemberOptions(resolvedSettings, self, listeners),
+    options: toMemberOptions(resolvedSettings, localMember, listeners),
     settings: resolvedSettings,
   };
 }
@@ -334,10 +334,10 @@ function resolveJoiningMember(settings: Settings, label: SettingLabeler): Initia
     return `${label('listen')} ${listen} is not an address that other members can connect to: add --advertise with a reachable address`;
   const port =
     settings['peer-port'] ?? LISTENERS.find((protocol) => protocol.name === 'peer')!.port;
-  const self = { name, peerAddress: formatHostPort(advertise, port as number) };
-  if (getJoinAddresses(join, self) === undefined)
-    return `${label('join')} lists only ${self.peerAddress}, which is this member's own address`;
-  return self;
+  const localMember = { name, peerAddress: formatHostPort(advertise, port as number) };
+  if (getJoinAddresses(join, localMember) === undefined)
+    return `${label('join')} lists only ${localMember.peerAddress}, which is this member's own address`;
+  return localMember;
 }
 
 /**
@@ -359,8 +359,11 @@ function validateDistinctPorts(
   return names.flatMap((name, i) =>
     names
       .slice(i + 1)
-      .filter((other) => settings[other] === settings[name])
-      .map((other) => `${label(name)} and ${label(other)} must differ: both are ${settings[name]}`),
+      .filter((otherName) => settings[otherName] === settings[name])
+      .map(
+        (otherName) =>
+          `${label(name)} and ${label(otherName)} must differ: both are ${settings[name]}`,
+      ),
   );
 }
 
@@ -403,16 +406,16 @@ function findUnprotectedListeners(
  * Reports a setting for a protocol that is not enabled, because the operator probably meant to
  * enable it. There is no error if the protocol was disabled explicitly.
  */
-function validateProtocolSettings(raw: RawSettings): string[] {
+function validateProtocolSettings(rawSettings: RawSettings): string[] {
   return OPTIONAL_LISTENERS.flatMap((protocol) => {
     const names = [
       getPortSettingName(protocol),
       ...getProtocolSettings(protocol).map(({ fullName }) => fullName),
     ];
     const ineffectiveSetting = names
-      .map((name) => raw[name])
+      .map((name) => rawSettings[name])
       .find((setting) => setting !== undefined);
-    if (ineffectiveSetting === undefined || raw[protocol.name] !== undefined) return [];
+    if (ineffectiveSetting === undefined || rawSettings[protocol.name] !== undefined) return [];
     return [
       `${ineffectiveSetting.label} requires ${toFlagName(protocol.name)}, which enables that listener`,
     ];
@@ -421,12 +424,14 @@ function validateProtocolSettings(raw: RawSettings): string[] {
 
 function toMemberOptions(
   settings: Settings,
-  self: InitialMember,
+  localMember: InitialMember,
   listeners: readonly ListenerDefinition[],
 ): MemberOptions {
   const { listen } = settings;
   // A wildcard address cannot be advertised, so default to the host of this member's peer address.
-  const defaultAdvertiseHost = isWildcard(listen) ? splitAddress(self.peerAddress)!.host : listen;
+  const defaultAdvertiseHost = isWildcard(listen)
+    ? splitAddress(localMember.peerAddress)!.host
+    : listen;
   const { advertise = defaultAdvertiseHost } = settings;
   return {
     name: settings.name,
@@ -434,7 +439,7 @@ function toMemberOptions(
     dataDir: resolve(settings['data-dir']),
     initialMembers:
       findSelfInInitialMembers(settings) === undefined ? [] : settings['initial-members'],
-    joinVia: getJoinAddresses(settings.join, self),
+    joinVia: getJoinAddresses(settings.join, localMember),
     protocols: Object.fromEntries(
       listeners.map((protocol) => {
         const port = settings[getPortSettingName(protocol)] as number;
@@ -471,10 +476,14 @@ function isTextOrMap(value: unknown): boolean {
 }
 
 function toBackupPlan(settings: Settings): BackupPlan | undefined {
-  const { 'backup-dir': dir, 'backup-every': every, 'backup-keep': keep } = settings;
+  const {
+    'backup-dir': dir,
+    'backup-every': backupInterval,
+    'backup-keep': retainedCount,
+  } = settings;
   return dir === undefined
     ? undefined
-    : { dir: resolve(dir), everyMs: parseDuration(every)!, keep };
+    : { dir: resolve(dir), everyMs: parseDuration(backupInterval)!, keep: retainedCount };
 }
 
 /**
@@ -500,9 +509,10 @@ export function validateReachability(
   { name, initialMembers, joinVia, protocols: listeners }: MemberOptions,
   isListenExplicit: boolean,
 ): string | undefined {
-  const self = initialMembers.find((member) => member.name === name);
-  if (self === undefined) return validateAdvertisedAddress(joinVia ?? [], listeners.peer!.address);
-  const { host, port } = splitAddress(self.peerAddress)!;
+  const localMember = initialMembers.find((member) => member.name === name);
+  if (localMember === undefined)
+    return validateAdvertisedAddress(joinVia ?? [], listeners.peer!.address);
+  const { host, port } = splitAddress(localMember.peerAddress)!;
   const { host: listen, port: listenPort } = splitAddress(listeners.peer!.listen)!;
   if (port !== listenPort) {
     return (
@@ -510,8 +520,9 @@ export function validateReachability(
       `--peer-port, unless a proxy forwards port ${port} to ${listenPort}`
     );
   }
-  if (!hasLoopbackAddress(self)) {
-    if (isListenExplicit || !isLoopback(listen)) return validateListenHost(self, listeners.peer!);
+  if (!hasLoopbackAddress(localMember)) {
+    if (isListenExplicit || !isLoopback(listen))
+      return validateListenHost(localMember, listeners.peer!);
     return (
       `other members connect to ${name} at ${host}, but it listens only on ${listen}: add --listen ` +
       `${host}, or --listen ${listen} if a proxy forwards to it`

@@ -60,14 +60,14 @@ export async function readSettings(
       return setting === undefined ? [] : [[name, setting]];
     }),
   ) as RawSettings;
-  const parsed = parseSettings(rawSettings);
+  const parseResult = parseSettings(rawSettings);
   const errors = [...file.errors, ...findMisspelledVariables(environment)];
   // If the config file could not be read, omit the other validation errors, because the file may
   // have supplied the missing settings.
   const isFileUnreadable = file.errors.length > 0 && Object.keys(file.rawSettings).length === 0;
-  if (errors.length > 0 && !parsed.ok && !isFileUnreadable) errors.push(...parsed.errors);
+  if (errors.length > 0 && !parseResult.ok && !isFileUnreadable) errors.push(...parseResult.errors);
   return {
-    parsed: errors.length === 0 ? parsed : { ok: false, errors },
+    parsed: errors.length === 0 ? parseResult : { ok: false, errors },
     sources: Object.fromEntries(
       Object.entries(rawSettings).map(([name, rawSetting]) => [name, rawSetting?.label]),
     ),
@@ -127,9 +127,9 @@ function findMisspelledVariables(environment: Environment): string[] {
     .flatMap((name) => {
       const suggestions = findSimilarNames(
         name.slice(ENV_PREFIX.length),
-        knownNames.map((other) => other.slice(ENV_PREFIX.length)),
+        knownNames.map((knownName) => knownName.slice(ENV_PREFIX.length)),
       );
-      const names = suggestions.map((other) => `${ENV_PREFIX}${other}`);
+      const names = suggestions.map((knownName) => `${ENV_PREFIX}${knownName}`);
       return names.length === 0 ? [] : [`${name} is not a known setting${formatDidYouMean(names)}`];
     });
 }

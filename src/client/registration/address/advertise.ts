@@ -18,12 +18,12 @@ const BARE_IPV6 = /^[\da-f.]*:[\da-f:.]*$/i;
 /** Parses an advertised address. Returns an error message if it is invalid. */
 export function parseAdvertisedAddress(input: string | number): AdvertisedAddress | string {
   const text = String(input);
-  const colon = text.lastIndexOf(':');
-  const digits = text.slice(colon + 1);
-  const port = Number(digits);
-  if (!PORT_PATTERN.test(digits) || !isPort(port))
+  const colonIndex = text.lastIndexOf(':');
+  const portText = text.slice(colonIndex + 1);
+  const port = Number(portText);
+  if (!PORT_PATTERN.test(portText) || !isPort(port))
     return `"${text.toWellFormed()}": expected HOST:PORT or a port from 1 to ${PORT_MAX}`;
-  if (colon < 0) return { port };
+  if (colonIndex < 0) return { port };
   const address = extractHost(text);
   if (!text.startsWith('[') && BARE_IPV6.test(address))
     return `"${text}": put an IPv6 address in brackets, as in [2001:db8::1]:80`;

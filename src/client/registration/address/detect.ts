@@ -24,9 +24,9 @@ export class AddressDetector {
   readonly #fetchCluster: FetchClusterAddresses;
   readonly #machine: HostNetwork;
 
-  constructor(fetchCluster: FetchClusterAddresses, machine: HostNetwork) {
+  constructor(fetchCluster: FetchClusterAddresses, hostNetwork: HostNetwork) {
     this.#fetchCluster = fetchCluster;
-    this.#machine = machine;
+    this.#machine = hostNetwork;
   }
 
   /**
@@ -34,9 +34,9 @@ export class AddressDetector {
    * other hosts could not reach it.
    */
   async detect(boundAddress: string | undefined, options: CallOptions): Promise<AddressChoice> {
-    const choice = chooseAddress(boundAddress, await this.#inspectNetwork(options));
-    if ('error' in choice) throw new RollcallError('INVALID_ARGUMENT', choice.error);
-    return choice;
+    const addressChoice = chooseAddress(boundAddress, await this.#inspectNetwork(options));
+    if ('error' in addressChoice) throw new RollcallError('INVALID_ARGUMENT', addressChoice.error);
+    return addressChoice;
   }
 
   /** Returns the address of a member on another host, if there is one. */
@@ -52,14 +52,14 @@ export class AddressDetector {
   async #inspectNetwork(options: CallOptions): Promise<NetworkTopology> {
     const { endpoint, members } = await this.#fetchCluster(options);
     const localAddresses = this.#machine.addresses();
-    const first = await this.#findRoutesTo(endpoint);
+    const respondingMemberRoutes = await this.#findRoutesTo(endpoint);
     // If the responding member is remote, its route is enough. Skip the others, whose DNS lookups
     // may be slow or fail.
-    const candidateMembers = first.isRemote ? [] : members;
-    const others = candidateMembers.filter((member) => member !== '' && member !== endpoint);
+    const candidateMembers = respondingMemberRoutes.isRemote ? [] : members;
+    const otherMembers = candidateMembers.filter((member) => member !== '' && member !== endpoint);
     const memberRoutes = [
-      first,
-      ...(await Promise.all(others.map((member) => this.#findRoutesTo(member)))),
+      respondingMemberRoutes,
+      ...(await Promise.all(otherMembers.map((member) => this.#findRoutesTo(member)))),
     ];
     const routes = memberRoutes.flatMap(({ member, localRoutes }) =>
       localRoutes.map(({ from }) => ({ member, from })),
@@ -212,9 +212,9 @@ export class DetectedAddress {
   /** The most recently logged error message, to avoid logging it repeatedly. */
   #lastWarning = '';
 
-  constructor(deps: DetectedAddressDeps, choice: AddressChoice) {
+  constructor(deps: DetectedAddressDeps, addressChoice: AddressChoice) {
     this.#deps = deps;
-    this.#choice = choice;
+    this.#choice = addressChoice;
     this.#detectedAtMs = deps.time.nowMs();
   }
 

@@ -98,7 +98,7 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
    * Applies a resolver result. grpc-js passes a plain array up to 1.13 and a wrapped one from 1.14.
    */
   updateAddressList(
-    list: Endpoints | object,
+    resolvedEndpoints: Endpoints | object,
     config: experimental.TypedLoadBalancingConfig,
     ...[options, note]: [ChannelOptions, string?]
   ): boolean {
@@ -109,7 +109,9 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
       return true;
     }
     const endpointList =
-      'value' in list ? (list.value as ServiceEndpoint[]) : (list as ServiceEndpoint[]);
+      'value' in resolvedEndpoints
+        ? (resolvedEndpoints.value as ServiceEndpoint[])
+        : (resolvedEndpoints as ServiceEndpoint[]);
     const endpoints = new Map(endpointList.map((endpoint) => [endpoint.instance.id, endpoint]));
     this.#lastUpdate = { endpoints, options, note: note ?? '' };
     this.#picker ??= new RollcallPicker(this.#grpc, settings, {
@@ -145,11 +147,11 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
 
   #connect(): void {
     const { endpoints, options, note } = this.#lastUpdate!;
-    const desired = this.#getDesiredEndpoints();
-    for (const endpoint of desired) this.#ensureLeaf(endpoint, options, note);
-    const ids = new Set(desired.map(({ instance }) => instance.id));
+    const desiredEndpoints = this.#getDesiredEndpoints();
+    for (const endpoint of desiredEndpoints) this.#ensureLeaf(endpoint, options, note);
+    const ids = new Set(desiredEndpoints.map(({ instance }) => instance.id));
     // Keep the connections to previous subset members until their replacements are connected.
-    const isWaiting = desired.some(({ instance }) =>
+    const isWaiting = desiredEndpoints.some(({ instance }) =>
       this.#isPending(this.#leaves.get(instance.id)!),
     );
     this.#retainLeaves((id, { claim }) => {

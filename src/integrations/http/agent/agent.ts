@@ -137,8 +137,8 @@ export class ServiceAgent extends Agent implements NodeAgent {
   }
 
   #send(request: ClientRequest, options: SocketOptions): void {
-    const base = Agent.prototype as unknown as NodeAgent;
-    base.addRequest.call(this, request, options);
+    const baseAgent = Agent.prototype as unknown as NodeAgent;
+    baseAgent.addRequest.call(this, request, options);
   }
 
   #onInstanceSet({ state, instances }: api.InstanceSet): void {
@@ -214,15 +214,15 @@ interface HostAndPort {
 class RedirectHosts {
   readonly #hosts = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
 
-  has(requested: HostAndPort): boolean {
-    return this.#hosts.get(toHostKey(requested)) === true;
+  has(requestedHost: HostAndPort): boolean {
+    return this.#hosts.get(toHostKey(requestedHost)) === true;
   }
 
   /**
    * Rewrites the response's Location header before the caller sees it, and records an external
    * host. `requested` is the host that the caller used for the service.
    */
-  trackRedirect(request: ClientRequest, requested: HostAndPort, instance: api.Instance): void {
+  trackRedirect(request: ClientRequest, requestedHost: HostAndPort, instance: api.Instance): void {
     const instanceAddress = getHttpAddress(instance);
     const path = `${instanceAddress.base}${request.path}`;
     const rewrite = (location: string) => rewriteLocation(location, instanceAddress, path);
@@ -232,7 +232,7 @@ class RedirectHosts {
       response.headers.location = rewrite(location);
       response.rawHeaders = rewriteLocationHeaders(response.rawHeaders, rewrite);
       const host = getRedirectHostKey(response.headers.location);
-      if (host !== undefined && host !== toHostKey(requested)) this.#hosts.set(host, true);
+      if (host !== undefined && host !== toHostKey(requestedHost)) this.#hosts.set(host, true);
     });
   }
 }

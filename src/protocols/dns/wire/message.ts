@@ -58,8 +58,8 @@ export function writeErrorResponse(
   return message;
 }
 
-function writeHeader(message: Buffer, query: Buffer, end: number): void {
-  query.copy(message, 0, 0, end);
+function writeHeader(message: Buffer, query: Buffer, questionEnd: number): void {
+  query.copy(message, 0, 0, questionEnd);
   message[2] = RESPONSE_FLAG | (query[2]! & (RECURSION_DESIRED | 0x78));
   message.fill(0, 6, HEADER_BYTES);
 }

@@ -60,33 +60,33 @@ export function parseQuery(message: Buffer): DnsQuestion | DnsRejection | undefi
   if ((message[2]! & OPCODE) !== 0) return rejectQuery(RCODE.notImplemented);
   if (message.readUInt16BE(4) !== 1) return rejectQuery(RCODE.malformed);
   const nameEnd = readName(message);
-  const end = nameEnd + 4;
-  if (nameEnd === 0 || end > message.length) return rejectQuery(RCODE.malformed);
+  const questionEnd = nameEnd + 4;
+  if (nameEnd === 0 || questionEnd > message.length) return rejectQuery(RCODE.malformed);
   const name = nameBuffer.toString('latin1', 0, Math.max(0, nameEnd - HEADER_BYTES - 2));
   const type = message.readUInt16BE(nameEnd);
   // Refuse zone transfers. This comes before the record count check, because an IXFR query has an
   // authority section, which other queries must not have.
-  if (type === TYPE.AXFR || type === TYPE.IXFR) return rejectQuery(RCODE.refused, end);
-  if (message.readUInt32BE(6) !== 0) return rejectQuery(RCODE.malformed, end);
-  const edns = readOptRecord(message, end);
-  if (edns === undefined) return rejectQuery(RCODE.malformed, end);
+  if (type === TYPE.AXFR || type === TYPE.IXFR) return rejectQuery(RCODE.refused, questionEnd);
+  if (message.readUInt32BE(6) !== 0) return rejectQuery(RCODE.malformed, questionEnd);
+  const edns = readOptRecord(message, questionEnd);
+  if (edns === undefined) return rejectQuery(RCODE.malformed, questionEnd);
   const { udpPayloadBytes, version } = edns;
   const hasEdns = udpPayloadBytes > 0;
-  if (version !== 0) return rejectQuery(RCODE.badVersion, end, true);
+  if (version !== 0) return rejectQuery(RCODE.badVersion, questionEnd, true);
   const queryClass = message.readUInt16BE(nameEnd + 2);
   if (queryClass !== CLASS.IN && queryClass !== CLASS.ANY)
-    return rejectQuery(RCODE.refused, end, hasEdns);
+    return rejectQuery(RCODE.refused, questionEnd, hasEdns);
   return {
     name,
     type,
-    end,
+    end: questionEnd,
     hasEdns,
     udpPayloadBytes: Math.max(udpPayloadBytes, DEFAULT_UDP_BYTES_MAX),
   };
 }
 
-function rejectQuery(rejection: Rcode, end = 0, hasEdns = false): DnsRejection {
-  return { rejection, end, hasEdns };
+function rejectQuery(rejection: Rcode, questionEnd = 0, hasEdns = false): DnsRejection {
+  return { rejection, end: questionEnd, hasEdns };
 }
 
 /**
@@ -121,9 +121,10 @@ function readOptRecord(
   message: Buffer,
   start: number,
 ): { readonly udpPayloadBytes: number; readonly version: number } | undefined {
-  const count = message.readUInt16BE(10);
-  if (count === 0) return message.length === start ? { udpPayloadBytes: 0, version: 0 } : undefined;
-  if (count !== 1 || message.length < start + OPT_BYTES) return undefined;
+  const additionalRecordCount = message.readUInt16BE(10);
+  if (additionalRecordCount === 0)
+    return message.length === start ? { udpPayloadBytes: 0, version: 0 } : undefined;
+  if (additionalRecordCount !== 1 || message.length < start + OPT_BYTES) return undefined;
   if (message[start] !== 0 || message.readUInt16BE(start + 1) !== TYPE.OPT) return undefined;
   let offset = start + OPT_BYTES;
   if (message.length !== offset + message.readUInt16BE(start + 9)) return undefined;

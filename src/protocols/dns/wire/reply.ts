@@ -65,18 +65,18 @@ export function writeReply(
 ): Reply {
   const recordsStart = HEADER_BYTES + nameBytes + 4;
   const writer = new RecordWriter(bytesMax - recordsStart - OPT_BYTES, ttl);
-  const answers = writer.addAll(content.answers);
-  const isTruncated = answers < content.answers.length;
+  const answerCount = writer.addAll(content.answers);
+  const isTruncated = answerCount < content.answers.length;
   const answerBytes = writer.length;
-  const authority = isTruncated ? 0 : writer.addAll(content.authority);
-  const additional = isTruncated ? 0 : writer.addAll(content.additional);
-  const isRotated = content.isRotated === true && !isTruncated && answers > 1;
+  const authorityCount = isTruncated ? 0 : writer.addAll(content.authority);
+  const additionalCount = isTruncated ? 0 : writer.addAll(content.additional);
+  const isRotated = content.isRotated === true && !isTruncated && answerCount > 1;
   return {
     rcode: content.rcode,
     isTruncated,
-    counts: [answers, authority, additional],
+    counts: [answerCount, authorityCount, additionalCount],
     records: writer.toBuffer(),
-    rotationRecordBytes: isRotated ? answerBytes / answers : 0,
+    rotationRecordBytes: isRotated ? answerBytes / answerCount : 0,
   };
 }
 
@@ -109,12 +109,12 @@ class RecordWriter {
   #encodeRecord({ owner, data }: ResourceRecord): Buffer {
     const name = owner === undefined ? encodePointer(HEADER_BYTES) : encodeName(owner);
     const [type, content] = encodeRecordData(data);
-    const head = Buffer.allocUnsafe(10);
-    head.writeUInt16BE(type, 0);
-    head.writeUInt16BE(CLASS.IN, 2);
-    head.writeUInt32BE(this.#ttl, 4);
-    head.writeUInt16BE(content.length, 8);
-    return Buffer.concat([name, head, content]);
+    const recordHeader = Buffer.allocUnsafe(10);
+    recordHeader.writeUInt16BE(type, 0);
+    recordHeader.writeUInt16BE(CLASS.IN, 2);
+    recordHeader.writeUInt32BE(this.#ttl, 4);
+    recordHeader.writeUInt16BE(content.length, 8);
+    return Buffer.concat([name, recordHeader, content]);
   }
 }
 
@@ -123,11 +123,11 @@ function encodeRecordData(data: RecordData): [number, Buffer] {
     case 'address':
       return [data.address.length === 4 ? TYPE.A : TYPE.AAAA, Buffer.from(data.address)];
     case 'service': {
-      const numbers = Buffer.allocUnsafe(6);
-      numbers.writeUInt16BE(PRIORITY, 0);
-      numbers.writeUInt16BE(data.weight, 2);
-      numbers.writeUInt16BE(data.port, 4);
-      return [TYPE.SRV, Buffer.concat([numbers, encodeName(data.target)])];
+      const srvFields = Buffer.allocUnsafe(6);
+      srvFields.writeUInt16BE(PRIORITY, 0);
+      srvFields.writeUInt16BE(data.weight, 2);
+      srvFields.writeUInt16BE(data.port, 4);
+      return [TYPE.SRV, Buffer.concat([srvFields, encodeName(data.target)])];
     }
     case 'text':
       return [TYPE.TXT, encodeText(data.text)];
@@ -170,8 +170,12 @@ function encodeText(text: string): Buffer {
  * placeholders. Only the last field matters: the TTL for negative caching.
  */
 function encodeSoa(zone: string, ttl: number): Buffer {
-  const numbers = Buffer.allocUnsafe(20);
+  const soaFields = Buffer.allocUnsafe(20);
   for (const [i, number] of [1, 3_600, 600, 86_400, ttl].entries())
-    numbers.writeUInt32BE(number, 4 * i);
-  return Buffer.concat([encodeName(`ns.addr.${zone}`), encodeName(`hostmaster.${zone}`), numbers]);
+    soaFields.writeUInt32BE(number, 4 * i);
+  return Buffer.concat([
+    encodeName(`ns.addr.${zone}`),
+    encodeName(`hostmaster.${zone}`),
+    soaFields,
+  ]);
 }

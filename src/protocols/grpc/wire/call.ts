@@ -264,13 +264,14 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     const stream = this.#stream;
     if (this.#messagesSent++ === 0)
       stream.respond(this.#responseHeaders, { waitForTrailers: true });
-    const written = (error?: Error | null): void => {
+    const onWriteComplete = (error?: Error | null): void => {
       if (!error) onWritten?.();
     };
-    if (message.length <= COPIED_BYTES_MAX) return stream.write(frameCached(message), written);
+    if (message.length <= COPIED_BYTES_MAX)
+      return stream.write(frameCached(message), onWriteComplete);
     stream.cork();
     stream.write(createFrameHeader(message.length));
-    const hasCapacity = stream.write(message, written);
+    const hasCapacity = stream.write(message, onWriteComplete);
     stream.uncork();
     return hasCapacity;
   }
@@ -501,9 +502,9 @@ export class MessageReader {
   #append(chunk: Buffer): Buffer {
     const length = this.#length + chunk.length;
     if (length > this.#buffer.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(length, 2 * this.#buffer.length));
-      this.#buffer.copy(grown, 0, 0, this.#length);
-      this.#buffer = grown;
+      const largerBuffer = Buffer.allocUnsafeSlow(Math.max(length, 2 * this.#buffer.length));
+      this.#buffer.copy(largerBuffer, 0, 0, this.#length);
+      this.#buffer = largerBuffer;
     }
     this.#buffer.set(chunk, this.#length);
     this.#length = length;
@@ -533,9 +534,9 @@ export function frameMessage(message: Buffer): Buffer {
 
 /** Returns the frame header for a message of the given length. */
 function createFrameHeader(length: number): Buffer {
-  const head = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
-  writeFrameHeader(head, length);
-  return head;
+  const frameHeader = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
+  writeFrameHeader(frameHeader, length);
+  return frameHeader;
 }
 
 function writeFrameHeader(bytes: Buffer, length: number): void {

@@ -122,7 +122,7 @@ export class Connection implements CallConnection {
 
   constructor(
     { session, socket, authenticatedIdentities, keep }: Client,
-    shared: SharedServerState,
+    serverState: SharedServerState,
     options: ConnectionOptions,
   ) {
     const { remoteAddress, remotePort } = socket;
@@ -133,7 +133,7 @@ export class Connection implements CallConnection {
     this.#retainConnection = keep;
     this.options = options;
     const sendBudget = getSendBudget(this, options.sendBufferBudget);
-    this.#shared = shared;
+    this.#shared = serverState;
     this.#session = session;
     this.#socket = socket;
     this.#timer = this.#scheduleCheck();
@@ -256,8 +256,11 @@ export class Connection implements CallConnection {
     const { bytesRead } = this.#socket;
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;
-    const isSpare = this.#isAuthorized && this.#calls === 0;
-    if (this.#idleChecks >= (isSpare ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1)
+    const isStandbyConnection = this.#isAuthorized && this.#calls === 0;
+    if (
+      this.#idleChecks >=
+      (isStandbyConnection ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1
+    )
       this.#sendPing();
     else this.#timer.refresh();
   }
@@ -271,9 +274,9 @@ export class Connection implements CallConnection {
     this.#hadUnsentData = !getSendBudget(this).isEmpty;
     if (!this.#hadUnsentData) return false;
     const { bytesWritten } = this.#socket;
-    const isRead = bytesWritten - this.#bytesWritten >= READ_BYTES_MIN;
+    const hasClientRead = bytesWritten - this.#bytesWritten >= READ_BYTES_MIN;
     this.#bytesWritten = bytesWritten;
-    return hasWaited && !isRead;
+    return hasWaited && !hasClientRead;
   }
 
   #sendPing(): void {
@@ -293,8 +296,8 @@ export class Connection implements CallConnection {
    * step and leaves time to receive the response.
    */
   #awaitPingAck(steps: number): void {
-    const next = (): void => (steps > 1 ? this.#awaitPingAck(steps - 1) : this.abort());
-    this.#timer = setTimeout(next, this.options.timeoutMs / PING_TIMEOUT_STEPS).unref();
+    const onStepElapsed = (): void => (steps > 1 ? this.#awaitPingAck(steps - 1) : this.abort());
+    this.#timer = setTimeout(onStepElapsed, this.options.timeoutMs / PING_TIMEOUT_STEPS).unref();
   }
 }
 
@@ -327,9 +330,9 @@ export class WireServer {
 
   /** Registers a service. Each method in `definition` is served by the handler of the same name. */
   add(definition: object, handlers: object): void {
-    const byName = new Map<string, WireHandler>(Object.entries(handlers));
+    const handlersByName = new Map<string, WireHandler>(Object.entries(handlers));
     for (const [name, method] of Object.entries(definition) as [string, WireMethod][])
-      this.#routes.set(method.path, { method, handler: byName.get(name)! });
+      this.#routes.set(method.path, { method, handler: handlersByName.get(name)! });
   }
 
   accept(socket: Socket, client: Caller): void {

@@ -86,9 +86,9 @@ export class SendBudget {
     this.#memberBudget.used -= bytes;
     this.#memberBudget.usageByKey.add(this.#quotaKey, -bytes);
     if (this.#waiting.size === 0 || this.#unsentBytes > this.#limit / 2) return;
-    const waiting = this.#waiting;
+    const waiters = this.#waiting;
     this.#waiting = new Set();
-    for (const wake of waiting) wake();
+    for (const wake of waiters) wake();
   }
 
   wait(wake: () => void): void {

@@ -34,8 +34,12 @@ export function* serializeInstances(
   separator = ',',
   serialize = serializeInstance,
 ): Generator<string> {
-  for (let from = 0; from < instances.length; from += HTTP_INSTANCES_AT_ONCE_MAX) {
-    const chunk = instances.slice(from, from + HTTP_INSTANCES_AT_ONCE_MAX);
-    yield `${from === 0 ? '' : separator}${chunk.map(serialize).join(separator)}`;
+  for (
+    let chunkStart = 0;
+    chunkStart < instances.length;
+    chunkStart += HTTP_INSTANCES_AT_ONCE_MAX
+  ) {
+    const chunk = instances.slice(chunkStart, chunkStart + HTTP_INSTANCES_AT_ONCE_MAX);
+    yield `${chunkStart === 0 ? '' : separator}${chunk.map(serialize).join(separator)}`;
   }
 }

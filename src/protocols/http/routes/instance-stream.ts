@@ -72,9 +72,9 @@ function createPump(
           if (encoder.isUpToDate(serviceState)) return;
           chunks = encoder.encode(serviceState);
         }
-        const next = chunks.next();
-        if (next.done === true) chunks = undefined;
-        else stream.write(next.value);
+        const nextChunk = chunks.next();
+        if (nextChunk.done === true) chunks = undefined;
+        else stream.write(nextChunk.value);
       }
     } catch (error) {
       fail(error);
@@ -157,11 +157,11 @@ class InstanceEventEncoder {
   /** Yields the events that bring the client up to date. A large event is yielded in chunks. */
   *encode(serviceState: ServiceState): Generator<string | EncodedText> {
     const { lastChangeRevision, clusterEpoch, settings } = serviceState;
-    const missed = this.#getMissedChanges(serviceState);
-    if (missed === undefined) yield* this.#snapshot(serviceState);
+    const missedChanges = this.#getMissedChanges(serviceState);
+    if (missedChanges === undefined) yield* this.#snapshot(serviceState);
     else if (this.#view === undefined && isUnrouted(serviceState))
-      yield* this.#changes(missed, clusterEpoch);
-    else yield* this.#effectiveChanges(serviceState, missed);
+      yield* this.#changes(missedChanges, clusterEpoch);
+    else yield* this.#effectiveChanges(serviceState, missedChanges);
     this.#lastSent = serviceState;
     if (settings === this.#settings) return;
     this.#settings = settings;
@@ -198,12 +198,15 @@ class InstanceEventEncoder {
 
   *#effectiveChanges(
     serviceState: ServiceState,
-    missed: readonly InstanceChange[],
+    missedChanges: readonly InstanceChange[],
   ): Generator<string> {
-    const from = this.#view ?? registeredView(this.#lastSent!, this.#filter);
-    const view = effectiveView(serviceState, this.#filter, from);
+    const previousView = this.#view ?? registeredView(this.#lastSent!, this.#filter);
+    const view = effectiveView(serviceState, this.#filter, previousView);
     this.#recordClientView(serviceState, view);
-    const changes = changesBetween(from, view, { service: serviceState, missed });
+    const changes = changesBetween(previousView, view, {
+      service: serviceState,
+      missed: missedChanges,
+    });
     if (changes.length === 0) return;
     const { clusterEpoch, lastChangeRevision: revision } = serviceState;
     yield `id: ${clusterEpoch}:${revision}\nevent: changes\ndata: {"revision":${revision},"changes":[`;
@@ -219,9 +222,9 @@ class InstanceEventEncoder {
    */
   *#snapshot(serviceState: ServiceState): Generator<string> {
     const { lastChangeRevision: revision, clusterEpoch } = serviceState;
-    const isFirst = this.#lastSent === undefined;
-    const resync = !isFirst || this.#lastEventId !== undefined;
-    const epochChanged = isFirst && resync && this.#lastEventId?.clusterEpoch !== clusterEpoch;
+    const isFirstEvent = this.#lastSent === undefined;
+    const resync = !isFirstEvent || this.#lastEventId !== undefined;
+    const epochChanged = isFirstEvent && resync && this.#lastEventId?.clusterEpoch !== clusterEpoch;
     const view = effectiveView(serviceState, this.#filter, this.#view);
     this.#recordClientView(serviceState, view);
     yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
@@ -233,17 +236,19 @@ class InstanceEventEncoder {
     changes: readonly InstanceChange[],
     clusterEpoch: string,
   ): Generator<string | EncodedText> {
-    for (let from = 0; from < changes.length; ) {
-      const { revision } = changes[from]!;
-      const next = changes.findIndex((change, i) => i > from && change.revision !== revision);
-      const end = next < 0 ? changes.length : next;
-      const group = changes.slice(from, end);
+    for (let groupStart = 0; groupStart < changes.length; ) {
+      const { revision } = changes[groupStart]!;
+      const nextRevisionIndex = changes.findIndex(
+        (change, i) => i > groupStart && change.revision !== revision,
+      );
+      const groupEnd = nextRevisionIndex < 0 ? changes.length : nextRevisionIndex;
+      const group = changes.slice(groupStart, groupEnd);
       const text =
         this.#filter === undefined
           ? encodeUnfiltered(group, clusterEpoch)
           : formatChangesEvent(this.#filterChanges(group, this.#filter), clusterEpoch);
       if (text !== undefined) yield text;
-      from = end;
+      groupStart = groupEnd;
     }
   }
 
@@ -274,23 +279,23 @@ function encodeUnfiltered(
   changes: readonly InstanceChange[],
   clusterEpoch: string,
 ): EncodedText | undefined {
-  const [first] = changes;
-  const cached = unfilteredCache.get(first!);
-  if (cached !== undefined) return cached;
+  const [firstChange] = changes;
+  const cachedText = unfilteredCache.get(firstChange!);
+  if (cachedText !== undefined) return cachedText;
   const text = formatChangesEvent(changes, clusterEpoch);
   if (text === undefined) return undefined;
-  const encoded = encodeText(text);
-  unfilteredCache.set(first!, encoded);
-  return encoded;
+  const encodedText = encodeText(text);
+  unfilteredCache.set(firstChange!, encodedText);
+  return encodedText;
 }
 
 function formatChangesEvent(
   changes: readonly InstanceChange[],
   clusterEpoch: string,
 ): string | undefined {
-  const [first] = changes;
-  if (first === undefined) return undefined;
-  const { revision } = first;
+  const [firstChange] = changes;
+  if (firstChange === undefined) return undefined;
+  const { revision } = firstChange;
   const changeList = changes.map(serializeChange).join(',');
   const data = `{"revision":${revision},"changes":[${changeList}]}`;
   return formatSseEvent('changes', data, { clusterEpoch, revision });

@@ -94,20 +94,24 @@ async function sendInstanceList(
   const etag = `"${clusterEpoch}:${lastChangeRevision}"`;
   const headers = { etag, 'cache-control': 'no-cache', ...getAgeHeader(context.service) };
   if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
-  const list = await bodies.get(serviceState.instances, toFilterKey(filter), () => {
-    const routed = getEffectiveInstances(serviceState, withoutStates(filter));
-    const listed = routed.filter((instance) => matchesFilter(instance, filter));
-    return encodeInSlices(joinLazily(listed, serializeInstance, ',\n'), context.deps);
+  const encodedInstances = await bodies.get(serviceState.instances, toFilterKey(filter), () => {
+    const routedInstances = getEffectiveInstances(serviceState, withoutStates(filter));
+    const listedInstances = routedInstances.filter((instance) => matchesFilter(instance, filter));
+    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), context.deps);
   });
   // Spread the responses to long polls over several event-loop iterations, because all that share a
   // body resume at once when it is encoded. Large bodies are skipped here, because `send` already
   // paces them.
-  if (hasWaited && list.length <= HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
-    await c.get('responseScheduler').wait(list.length);
-  const newline = list.length === 0 ? '' : '\n';
-  const rest = `],"revision":${revision},"changed":${lastChangeRevision},"clusterEpoch":"${clusterEpoch}"}\n`;
-  const json = { ...headers, 'content-type': 'application/json' };
-  return send(c, [`{"instances":[${newline}`, list, `${newline}${rest}`], json);
+  if (hasWaited && encodedInstances.length <= HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
+    await c.get('responseScheduler').wait(encodedInstances.length);
+  const newline = encodedInstances.length === 0 ? '' : '\n';
+  const jsonSuffix = `],"revision":${revision},"changed":${lastChangeRevision},"clusterEpoch":"${clusterEpoch}"}\n`;
+  const jsonHeaders = { ...headers, 'content-type': 'application/json' };
+  return send(
+    c,
+    [`{"instances":[${newline}`, encodedInstances, `${newline}${jsonSuffix}`],
+    jsonHeaders,
+  );
 }
 
 /**
@@ -183,13 +187,13 @@ interface WaitOptions {
 
 function parseWaitOptions(query: RequestParams): WaitOptions | undefined {
   const waitMs = readDuration(query, 'wait');
-  const after = query.after as number | undefined;
-  if (waitMs === undefined && after === undefined) return undefined;
-  if (waitMs === undefined || after === undefined)
+  const afterRevision = query.after as number | undefined;
+  if (waitMs === undefined && afterRevision === undefined) return undefined;
+  if (waitMs === undefined || afterRevision === undefined)
     throw invalidArgument(
       'to wait for a change, add both ?after=N and &wait=30s, where N is `changed` from the last response',
     );
-  return { after, waitMs: Math.min(waitMs, HTTP_WAIT_MS_MAX) };
+  return { after: afterRevision, waitMs: Math.min(waitMs, HTTP_WAIT_MS_MAX) };
 }
 
 /**
@@ -202,10 +206,10 @@ export function parseInstanceFilter({
   zone,
 }: RequestParams): InstanceFilter | undefined {
   const states = (state as string[]).map((text) => {
-    const found = INSTANCE_STATES.find((candidate) => candidate === text.toUpperCase());
-    if (found === undefined)
+    const parsedState = INSTANCE_STATES.find((candidate) => candidate === text.toUpperCase());
+    if (parsedState === undefined)
       throw invalidArgument(`state must be one of ${INSTANCE_STATES.join(', ')}`);
-    return found satisfies InstanceState;
+    return parsedState satisfies InstanceState;
   });
   const tags = (tagParams as string[]).map((text) => {
     const [name = '', ...value] = text.split('=');
@@ -228,10 +232,10 @@ export async function explainDepartures(
     localClient.run(CATALOG_OPERATIONS.Departures, message),
   );
   const { departures, ...rest } = toJson('DeparturesResponse', response);
-  const explained = (departures as DepartureRecord[]).map((departure) => {
+  const explainedDepartures = (departures as DepartureRecord[]).map((departure) => {
     return { ...departure, text: describeReason(departure), hint: getDepartureHint(departure) };
   });
-  return sendJson(c, { departures: explained, ...rest });
+  return sendJson(c, { departures: explainedDepartures, ...rest });
 }
 
 export async function pickInstance(
@@ -248,21 +252,24 @@ export async function pickInstance(
   });
   const filter = parseInstanceFilter(query);
   const selector = withoutStates(filter);
-  const matching = instances.filter((instance) => matchesFilter(instance, selector));
+  const matchingInstances = instances.filter((instance) => matchesFilter(instance, selector));
   // Requests without a routing key are split at random.
   const key = (query.key as string | undefined) ?? String(Math.random());
-  const endpoints = endpointsForKey(matching, parseSplit(settings), key);
+  const endpoints = endpointsForKey(matchingInstances, parseSplit(settings), key);
   const candidates = endpoints.filter((instance) => matchesFilter(instance, filter));
-  const picked = pickWeighted(candidates, Math.random());
-  if (picked === undefined) {
+  const pickedInstance = pickWeighted(candidates, Math.random());
+  if (pickedInstance === undefined) {
     const filterNote = filter === undefined ? '' : ' and matches the filter';
     throw new RollcallError('NO_INSTANCE', `no instance of ${service} is UP${filterNote}`);
   }
   const headers = { 'cache-control': 'no-store' };
   if (c.req.header('accept')?.includes('text/plain')) {
-    return send(c, `${picked.url}\n`, { ...headers, 'content-type': 'text/plain; charset=utf-8' });
+    return send(c, `${pickedInstance.url}\n`, {
+      ...headers,
+      'content-type': 'text/plain; charset=utf-8',
+    });
   }
-  return sendJson(c, `${serializeInstance(picked)}\n`, headers);
+  return sendJson(c, `${serializeInstance(pickedInstance)}\n`, headers);
 }
 
 /**
@@ -270,11 +277,11 @@ export async function pickInstance(
  * in [0, 1).
  */
 function pickWeighted(candidates: readonly Instance[], random: number): Instance | undefined {
-  const total = candidates.reduce((sum, { weight }) => sum + weight, 0);
-  if (total === 0) return candidates[Math.floor(random * candidates.length)];
-  let rest = random * total;
+  const totalWeight = candidates.reduce((sum, { weight }) => sum + weight, 0);
+  if (totalWeight === 0) return candidates[Math.floor(random * candidates.length)];
+  let remainingWeight = random * totalWeight;
   return candidates.find(({ weight }) => {
-    rest -= weight;
-    return rest < 0;
+    remainingWeight -= weight;
+    return remainingWeight < 0;
   });
 }

@@ -62,12 +62,12 @@ async function describeLock(path: string, localClient: LocalClient): Promise<obj
   const queue = (await listAllChildren(path, localClient))
     .filter(({ stat }) => stat.kind === 'ephemeral')
     .sort(compareNodesByCreation);
-  const [first] = queue;
-  const { createRevision = 0, owner = 0, createTime = 0 } = first?.stat ?? {};
+  const [holderNode] = queue;
+  const { createRevision = 0, owner = 0, createTime = 0 } = holderNode?.stat ?? {};
   return {
     name: lastPathSegment(path),
     path,
-    holder: Buffer.from(first?.data ?? '').toString(),
+    holder: Buffer.from(holderNode?.data ?? '').toString(),
     fencingToken: createRevision,
     session: owner,
     since: createTime,
@@ -78,13 +78,13 @@ async function describeLock(path: string, localClient: LocalClient): Promise<obj
 /** Reads all pages of a node's children, because the oldest one may be on any page. */
 async function listAllChildren(path: string, localClient: LocalClient): Promise<TreeNode[]> {
   const children: TreeNode[] = [];
-  for (let after = ''; ; ) {
-    const message = fromJson('ListRequest', { path, after, withData: true });
+  for (let pageCursor = ''; ; ) {
+    const message = fromJson('ListRequest', { path, after: pageCursor, withData: true });
     const { nodes = [], nextAfter } = await localClient.run(TREE_OPERATIONS.List, message);
     children.push(
       ...nodes.map((node) => fromNodeMessage(node as Parameters<typeof fromNodeMessage>[0])),
     );
     if (!nextAfter) return children;
-    after = nextAfter;
+    pageCursor = nextAfter;
   }
 }

@@ -33,8 +33,8 @@ export async function readValue(
   const path = parseNodePath(c);
   const { list, history, at, watch: _, ...page } = query;
   if (wantsEventStream(c, query)) {
-    const { watch, recursive, ...others } = query;
-    if (Object.keys(others).length === 0)
+    const { watch, recursive, ...otherParams } = query;
+    if (Object.keys(otherParams).length === 0)
       return streamValue(c, deps, { path, isSubtree: recursive === true });
     throw invalidArgument('watch can only be combined with recursive');
   }
@@ -157,13 +157,13 @@ async function write(
   if (condition === 'none') return create(localClient, writeOptions);
   if (condition !== 'any') return set(localClient, writeOptions);
   for (let attempt = 1; ; attempt++) {
-    const replaced = await set(localClient, writeOptions).catch(ignoreErrorCode('NO_NODE'));
-    if (replaced !== undefined) return replaced;
+    const updatedStat = await set(localClient, writeOptions).catch(ignoreErrorCode('NO_NODE'));
+    if (updatedStat !== undefined) return updatedStat;
     const isLastAttempt = attempt === ATTEMPTS_MAX;
-    const created = await create(localClient, writeOptions).catch((error) =>
+    const createdStat = await create(localClient, writeOptions).catch((error) =>
       isLastAttempt ? Promise.reject(error) : ignoreErrorCode('NODE_EXISTS')(error),
     );
-    if (created !== undefined) return created;
+    if (createdStat !== undefined) return createdStat;
   }
 }
 
@@ -187,10 +187,10 @@ async function create(
   writeOptions: WriteOptions,
 ): Promise<Outgoing<wire.Stat>> {
   const { path, data, auditInfo, createParents } = writeOptions;
-  let missing = createParents ? await findMissingAncestors(path, localClient) : [];
+  let missingAncestors = createParents ? await findMissingAncestors(path, localClient) : [];
   for (let conflicts = 0; ; ) {
     const operations = [
-      ...missing.map((ancestor) => ({ create: { path: ancestor } })),
+      ...missingAncestors.map((ancestor) => ({ create: { path: ancestor } })),
       { create: { path, data } },
     ];
     try {
@@ -202,15 +202,16 @@ async function create(
       });
       return results!.at(-1)!.create!.stat!;
     } catch (error) {
-      const ancestor = parentPath(missing[0] ?? path);
+      const ancestor = parentPath(missingAncestors[0] ?? path);
       if (createParents && isRollcallError(error, 'NO_PARENT') && ancestor !== undefined) {
-        missing = [ancestor, ...missing];
+        missingAncestors = [ancestor, ...missingAncestors];
         continue;
       }
       const isAncestorConflict =
-        isRollcallError(error, 'NODE_EXISTS') && error.position !== missing.length;
-      if (!isAncestorConflict || missing.length === 0 || ++conflicts === ATTEMPTS_MAX) throw error;
-      missing = await findMissingAncestors(path, localClient);
+        isRollcallError(error, 'NODE_EXISTS') && error.position !== missingAncestors.length;
+      if (!isAncestorConflict || missingAncestors.length === 0 || ++conflicts === ATTEMPTS_MAX)
+        throw error;
+      missingAncestors = await findMissingAncestors(path, localClient);
     }
   }
 }
@@ -223,7 +224,7 @@ async function findMissingAncestors(
   path: string,
   localClient: LocalClient,
 ): Promise<readonly string[]> {
-  const missing: string[] = [];
+  const missingAncestors: string[] = [];
   for (let ancestor = parentPath(path); ancestor !== undefined; ancestor = parentPath(ancestor)) {
     const isMissing = await localClient
       .run(TREE_OPERATIONS.Get, createMessage('GetRequest', { path: ancestor }))
@@ -232,9 +233,9 @@ async function findMissingAncestors(
         (error) => (isRollcallError(error, 'DENIED') ? false : Promise.reject(error)),
       );
     if (!isMissing) break;
-    missing.unshift(ancestor);
+    missingAncestors.unshift(ancestor);
   }
-  return missing;
+  return missingAncestors;
 }
 
 interface TransactOptions {
@@ -309,8 +310,8 @@ const NODES_URL_PREFIX = '/api/v1/nodes';
  * but not the slashes between them.
  */
 function parseNodePath(c: Request): string {
-  const encoded = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);
-  const names = encoded.split('/').map(decodeSegment);
+  const encodedPath = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);
+  const names = encodedPath.split('/').map(decodeSegment);
   if (names.some((name) => name.includes('/')))
     throw invalidArgument('a path segment must not contain /');
   const path = names.join('/') || ROOT;

@@ -82,16 +82,16 @@ async function readServices(
 
 function encodeTargets({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
   return bodies.get(instances, JSON.stringify(split ?? null), () => {
-    const routed = effectiveInstances(instances, split, { includeIdle: true });
-    const serialize = ([i, effective]: [number, Instance]) =>
-      serializeTarget(instances[i]!, receivesTraffic(effective) ? effective.weight : 0);
-    return encodeInSlices(joinLazily(routed.entries(), serialize, ',\n'), time);
+    const routedInstances = effectiveInstances(instances, split, { includeIdle: true });
+    const serialize = ([i, routedInstance]: [number, Instance]) =>
+      serializeTarget(instances[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
+    return encodeInSlices(joinLazily(routedInstances.entries(), serialize, ',\n'), time);
   });
 }
 
 function serializeTarget(instance: Instance, effectiveWeight: number): string {
-  const cached = targetCache.get(instance);
-  if (cached?.weight === effectiveWeight) return cached.text;
+  const cachedTarget = targetCache.get(instance);
+  if (cachedTarget?.weight === effectiveWeight) return cachedTarget.text;
   const { address, port, ports } = instance;
   const targets = [formatHostPort(address, ports.metrics ?? port)];
   const text = JSON.stringify({ targets, labels: buildLabels(instance, effectiveWeight) });

@@ -109,20 +109,21 @@ export type WriteCondition = number | 'any' | 'exists' | 'none';
 
 const ETAG_PATTERN = /^"(\d{1,15})"$/;
 
-export function toEtag(number: number): string {
-  return `"${number}"`;
+export function toEtag(revision: number): string {
+  return `"${revision}"`;
 }
 
 export function parseWriteCondition(c: Request): WriteCondition {
-  const [match, noneMatch] = [c.req.header('if-match'), c.req.header('if-none-match')];
-  if (match !== undefined && noneMatch !== undefined)
+  const [ifMatch, ifNoneMatch] = [c.req.header('if-match'), c.req.header('if-none-match')];
+  if (ifMatch !== undefined && ifNoneMatch !== undefined)
     throw invalidArgument('if-match and if-none-match cannot be combined');
-  if (noneMatch === '*') return 'none';
-  if (noneMatch !== undefined) throw invalidArgument('if-none-match must be * on a write request');
-  if (match === undefined) return 'any';
-  if (match === '*') return 'exists';
-  const [, number] = ETAG_PATTERN.exec(match) ?? [];
-  if (number === undefined)
+  if (ifNoneMatch === '*') return 'none';
+  if (ifNoneMatch !== undefined)
+    throw invalidArgument('if-none-match must be * on a write request');
+  if (ifMatch === undefined) return 'any';
+  if (ifMatch === '*') return 'exists';
+  const [, revisionText] = ETAG_PATTERN.exec(ifMatch) ?? [];
+  if (revisionText === undefined)
     throw invalidArgument('if-match must be * or the etag of a previous read, such as "1234"');
-  return Number(number);
+  return Number(revisionText);
 }

@@ -52,11 +52,11 @@ const OVERRIDE_DURATION = stringParam(
 );
 
 function convertForToUntil(params: RequestParams, { context }: RouteDeps): RequestParams {
-  const { for: _, ...rest } = params;
+  const { for: _, ...otherParams } = params;
   const forMs = readDuration(params, 'for');
-  if (forMs === undefined) return rest;
+  if (forMs === undefined) return otherParams;
   if (params.until !== undefined) throw invalidArgument('specify either for or until, not both');
-  return { ...rest, until: Math.floor(context.deps.wallMs()) + forMs };
+  return { ...otherParams, until: Math.floor(context.deps.wallMs()) + forMs };
 }
 
 const LAST_ID = stringParam('id of the last event received; the stream resumes after it');
@@ -280,11 +280,11 @@ const NODE_ROUTES: readonly Route[] = [
 const LAST_DURATION = stringParam('only events within this duration, such as 15m');
 
 function convertLastToSince(params: RequestParams, { context }: RouteDeps): RequestParams {
-  const { last: _, ...rest } = params;
+  const { last: _, ...otherParams } = params;
   const lastMs = readDuration(params, 'last');
   return lastMs === undefined
-    ? rest
-    : { ...rest, since: Math.max(0, Math.floor(context.deps.wallMs()) - lastMs) };
+    ? otherParams
+    : { ...otherParams, since: Math.max(0, Math.floor(context.deps.wallMs()) - lastMs) };
 }
 
 const ACTIVITY_ROUTES: readonly Route[] = [

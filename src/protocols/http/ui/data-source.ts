@@ -214,13 +214,14 @@ export class ViewDataCache {
    * problem began when it was first observed.
    */
   getConditionStart(condition: string, time: number, forMs: number | undefined): number {
-    const existing = this.#conditionStarts.get(condition);
-    const since = Math.round(time - (forMs ?? 0));
-    const isSame =
+    const recordedStart = this.#conditionStarts.get(condition);
+    const computedStart = Math.round(time - (forMs ?? 0));
+    const isSameOccurrence =
       forMs === undefined
-        ? existing !== undefined && time - existing.seenAt < CONDITION_EXPIRY_MS
-        : existing !== undefined && Math.abs(existing.since - since) < START_TOLERANCE_MS;
-    const start = isSame ? existing!.since : since;
+        ? recordedStart !== undefined && time - recordedStart.seenAt < CONDITION_EXPIRY_MS
+        : recordedStart !== undefined &&
+          Math.abs(recordedStart.since - computedStart) < START_TOLERANCE_MS;
+    const start = isSameOccurrence ? recordedStart!.since : computedStart;
     this.#conditionStarts.set(condition, { since: start, seenAt: time });
     return start;
   }
@@ -237,15 +238,18 @@ export class ViewDataCache {
    */
   cached<Result>(key: string, ageMsMax: number, load: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.nowMs();
-    const existing = this.#entries.get(key);
-    if (existing !== undefined && nowMs - existing.requestedAtMs < ageMsMax)
-      return existing.result as Promise<Result>;
-    const pending = load();
-    const entry: CacheEntry = { requestedAtMs: nowMs, result: existing?.result ?? pending };
+    const existingEntry = this.#entries.get(key);
+    if (existingEntry !== undefined && nowMs - existingEntry.requestedAtMs < ageMsMax)
+      return existingEntry.result as Promise<Result>;
+    const pendingLoad = load();
+    const entry: CacheEntry = {
+      requestedAtMs: nowMs,
+      result: existingEntry?.result ?? pendingLoad,
+    };
     this.#entries.set(key, entry);
-    pending.then(
+    pendingLoad.then(
       () => {
-        entry.result = pending;
+        entry.result = pendingLoad;
         this.updateCount++;
       },
       // Any waiting caller gets the error; drop the entry so that the next call retries.

@@ -19,12 +19,12 @@ export async function listDepartures(
   since: number,
 ): Promise<DepartedInstanceRow[]> {
   const result = await source.readIfAllowed({ type: 'departures', service, id: '' }, 'departures');
-  const recent = (result?.departures ?? []).filter(({ time }) => time >= since).reverse();
-  if (recent.length === 0) return [];
+  const recentDepartures = (result?.departures ?? []).filter(({ time }) => time >= since).reverse();
+  if (recentDepartures.length === 0) return [];
   const serviceState = await source.getServiceState(service);
   const registeredIds = new Set(serviceState.instances.map(({ id }) => id));
   const listedIds = new Set<string>();
-  return recent.flatMap((departure) => {
+  return recentDepartures.flatMap((departure) => {
     if (listedIds.has(departure.id)) return [];
     listedIds.add(departure.id);
     return [toDepartureRow(source, departure, registeredIds.has(departure.id))];

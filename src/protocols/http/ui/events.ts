@@ -34,29 +34,32 @@ export interface RecentEvents {
 export async function getEventsSince(source: ViewDataSource, since: number): Promise<RecentEvents> {
   // Round down to the minute for the other members, so that their responses can be cached. The
   // excess is filtered out below.
-  const from = Math.floor(since / 60_000) * 60_000;
-  const [local, others, auditEntries] = await Promise.all([
+  const roundedSince = Math.floor(since / 60_000) * 60_000;
+  const [localResponse, peerResults, auditEntries] = await Promise.all([
     source.queryLocalMember('Events', { since }),
-    source.queryOtherMembers('Events', { since: from }),
+    source.queryOtherMembers('Events', { since: roundedSince }),
     readAuditSince(source, since),
   ]);
-  const members = [...(local === undefined ? [] : [local]), ...others.responses].map((response) => {
+  const members = [
+    ...(localResponse === undefined ? [] : [localResponse]),
+    ...peerResults.responses,
+  ].map((response) => {
     const events = response.events.flatMap(decodeClusterEvent).filter(({ time }) => time >= since);
     return { member: response.member, since: response.since, events };
   });
-  const merged = mergeEvents({ members, auditEntries: auditEntries ?? [], since });
+  const mergedEvents = mergeEvents({ members, auditEntries: auditEntries ?? [], since });
   const events = await annotateSurvivors(
     async (service) => (await source.getServiceState(service)).instances,
-    merged,
+    mergedEvents,
   );
-  const hasAll = local !== undefined && auditEntries !== undefined;
+  const canSeeAllEvents = localResponse !== undefined && auditEntries !== undefined;
   return {
     // Sort events by their last occurrence. Otherwise an instance that left and rejoined during a
     // long-running group event would appear to be gone.
     events: events.reverse().sort((a, b) => getLastOccurrence(b) - getLastOccurrence(a)),
     seenSince: Math.max(0, ...members.map((response) => response.since)),
-    unreachableMembers: local === undefined ? [] : others.unreachableMembers,
-    hiddenNotice: hasAll ? '' : HIDDEN_EVENTS_NOTICE,
+    unreachableMembers: localResponse === undefined ? [] : peerResults.unreachableMembers,
+    hiddenNotice: canSeeAllEvents ? '' : HIDDEN_EVENTS_NOTICE,
   };
 }
 
@@ -69,15 +72,15 @@ async function readAuditSince(
   since: number,
 ): Promise<DisplayedAuditEntry[] | undefined> {
   const auditEntries: DisplayedAuditEntry[] = [];
-  let before = NO_INDEX;
+  let beforeRevision = NO_INDEX;
   for (;;) {
-    const request = { type: 'audit', before, limit: 0, withValues: true } as const;
+    const request = { type: 'audit', before: beforeRevision, limit: 0, withValues: true } as const;
     const page = await source.readIfAllowed(request, 'audit');
     if (page === undefined) return undefined;
-    const recent = page.entries.filter(({ time }) => time >= since);
-    auditEntries.push(...recent);
-    if (!page.more || recent.length < page.entries.length) return auditEntries;
-    before = page.entries.at(-1)!.revision;
+    const recentEntries = page.entries.filter(({ time }) => time >= since);
+    auditEntries.push(...recentEntries);
+    if (!page.more || recentEntries.length < page.entries.length) return auditEntries;
+    beforeRevision = page.entries.at(-1)!.revision;
   }
 }
 
@@ -146,12 +149,12 @@ export async function buildEventsView(
   query: Query,
 ): Promise<Omit<EventsView, 'frame'>> {
   const { kind = '', find = '' } = query;
-  const before = parseCount(query.before) || Number.POSITIVE_INFINITY;
+  const beforeTime = parseCount(query.before) || Number.POSITIVE_INFINITY;
   const recentEvents = await getEventsSince(source, 0);
   const isKind = KIND_FILTERS[kind] ?? (() => true);
   const text = find.toLowerCase();
   const rows = recentEvents.events
-    .filter((event) => getLastOccurrence(event) < before && isKind(event))
+    .filter((event) => getLastOccurrence(event) < beforeTime && isKind(event))
     .map(toEventRow)
     .filter((row) =>
       `${row.kind} ${row.text} ${row.actor} ${row.reason}`.toLowerCase().includes(text),

@@ -17,14 +17,15 @@ export async function buildSearchView(
   source: ViewDataSource,
   { text = '' }: Query,
 ): Promise<Omit<SearchView, 'frame'>> {
-  const find = text.trim();
-  if (find === '') return { services: [], instances: [], departures: [], values: [], events: [] };
+  const searchText = text.trim();
+  if (searchText === '')
+    return { services: [], instances: [], departures: [], values: [], events: [] };
   const [services, instances, departures, values, events] = await Promise.all([
-    buildServicesView(source, { find }),
-    searchInstances(source, find),
-    searchDepartures(source, find),
-    searchNodes(source, find),
-    buildEventsView(source, { find }),
+    buildServicesView(source, { find: searchText }),
+    searchInstances(source, searchText),
+    searchDepartures(source, searchText),
+    searchNodes(source, searchText),
+    buildEventsView(source, { find: searchText }),
   ]);
   return {
     services: services.rows.slice(0, UI_SEARCH_RESULTS_MAX),
@@ -41,10 +42,10 @@ export async function buildSearchView(
  */
 async function searchInstances(
   source: ViewDataSource,
-  find: string,
+  searchText: string,
 ): Promise<SearchView['instances']> {
-  const text = find.toLowerCase();
-  const { children } = await search(source, SERVICES_ROOT, find);
+  const text = searchText.toLowerCase();
+  const { children } = await search(source, SERVICES_ROOT, searchText);
   return children
     .map(({ path }) => path.slice(SERVICES_ROOT.length + 1).split('/'))
     .flatMap(([service = '', id]) => (id === undefined ? [] : [{ service, id }]))
@@ -58,17 +59,20 @@ async function searchInstances(
  */
 async function searchDepartures(
   source: ViewDataSource,
-  find: string,
+  searchText: string,
 ): Promise<SearchView['departures']> {
-  const result = await source.readIfAllowed({ type: 'findDepartures', find }, 'departures');
+  const result = await source.readIfAllowed(
+    { type: 'findDepartures', find: searchText },
+    'departures',
+  );
   const seenKeys = new Set<string>();
-  const latest = (result?.departures ?? []).filter(({ service, id }) => {
+  const latestDepartures = (result?.departures ?? []).filter(({ service, id }) => {
     const isNew = !seenKeys.has(`${service}/${id}`);
     seenKeys.add(`${service}/${id}`);
     return isNew;
   });
   const departures = await Promise.all(
-    latest.slice(0, UI_SEARCH_RESULTS_MAX).map(async (departure) => {
+    latestDepartures.slice(0, UI_SEARCH_RESULTS_MAX).map(async (departure) => {
       const { service, id } = departure;
       const { instances } = await source.getServiceState(service);
       const isBack = instances.some((instance) => instance.id === id);
@@ -78,9 +82,9 @@ async function searchDepartures(
   return departures.flat();
 }
 
-async function searchNodes(source: ViewDataSource, find: string): Promise<readonly string[]> {
+async function searchNodes(source: ViewDataSource, searchText: string): Promise<readonly string[]> {
   const isAllowed = source.service.status().accessMode === 'enforce' || source.viewer.isLocalClient;
   if (!isAllowed) return [];
-  const { children } = await search(source, ROOT, find);
+  const { children } = await search(source, ROOT, searchText);
   return children.slice(0, UI_SEARCH_RESULTS_MAX).map(({ path }) => path);
 }

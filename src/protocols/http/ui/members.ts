@@ -28,13 +28,13 @@ import { UI_ROWS_MAX } from '../limits.js';
 import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
 
 export async function getClusterStatus(source: ViewDataSource): Promise<ClusterStatus | undefined> {
-  const [memberList, localStatus, others] = await Promise.all([
+  const [memberList, localStatus, peerResults] = await Promise.all([
     source.queryLocalMember('Members', {}),
     source.queryLocalMember('Status', {}),
     source.queryOtherMembers('Status', {}),
   ]);
   if (memberList === undefined || localStatus === undefined) return undefined;
-  const views = [localStatus, ...others.responses].map((status) => {
+  const views = [localStatus, ...peerResults.responses].map((status) => {
     return { ...status, leader: status.leader || undefined, endpoint: '' };
   });
   const reportedBy = localStatus.name;
@@ -88,10 +88,16 @@ export function findMemberIssues(
     const text = "No requests are served: the members' states have diverged";
     issues.push({ level: 'broken', label: 'CORRUPT', text, since: 0, ...CLUSTER_LINK });
   }
-  const since = getLeaderlessSince(source);
-  if (since > 0) {
+  const leaderlessSince = getLeaderlessSince(source);
+  if (leaderlessSince > 0) {
     const text = describeLeaderless(reference.name, members);
-    issues.push({ level: 'broken', label: 'NO LEADER', text, since, ...CLUSTER_LINK });
+    issues.push({
+      level: 'broken',
+      label: 'NO LEADER',
+      text,
+      since: leaderlessSince,
+      ...CLUSTER_LINK,
+    });
   }
   for (const row of members) {
     const { name } = row.member;
@@ -99,18 +105,24 @@ export function findMemberIssues(
       ? 'is not responding'
       : describeOtherIssue(row, reference, source.time);
     // Without a leader, no member can be following one, so report only unreachable members.
-    if (issue === undefined || (since > 0 && !isAbsent(row))) continue;
+    if (issue === undefined || (leaderlessSince > 0 && !isAbsent(row))) continue;
     const startedAt = getIssueStart(source, name);
     // Do not report a reachable member's problem until it has outlasted the status cache, because
     // the status may be outdated; for example, it may still show no leader just after an election.
     if (!isAbsent(row) && source.time - startedAt < CACHE_MAX_AGE_MS) continue;
-    const isToleranceKnown = since === 0 && !isQuorumUnderreported(reference, members);
+    const isToleranceKnown = leaderlessSince === 0 && !isQuorumUnderreported(reference, members);
     const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;
     issues.push({ level: 'risk', label: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
   }
-  const tokens = tokenWarning(reference);
-  if (tokens !== undefined)
-    issues.push({ level: 'risk', label: 'TOKEN', text: tokens.message, since: 0, ...CLUSTER_LINK });
+  const tokenExpiryWarning = tokenWarning(reference);
+  if (tokenExpiryWarning !== undefined)
+    issues.push({
+      level: 'risk',
+      label: 'TOKEN',
+      text: tokenExpiryWarning.message,
+      since: 0,
+      ...CLUSTER_LINK,
+    });
   return issues;
 }
 
@@ -161,9 +173,11 @@ export async function buildClusterView(
       return { ...fields, nodes: ephemeralCount, opened: openedTime, isDetached: detached };
     },
   );
-  const tokens = clusterStatus && tokenWarning(clusterStatus.reference);
+  const tokenExpiryWarning = clusterStatus && tokenWarning(clusterStatus.reference);
   return {
-    ...(tokens && { tokenWarning: asSentence(`${tokens.message}: ${tokens.hint}`) }),
+    ...(tokenExpiryWarning && {
+      tokenWarning: asSentence(`${tokenExpiryWarning.message}: ${tokenExpiryWarning.hint}`),
+    }),
     members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
     failureTolerance: describeFailureTolerance(clusterStatus),
     sessions,
@@ -178,7 +192,7 @@ function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): Me
   const { name, address, version } = row.member;
   const isLeaderless = !reference.hasQuorum && !isAbsent(row);
   const issue = isLeaderless ? `${name} has no leader` : (describeIssue(row, reference) ?? '');
-  const behind = getApplyLag(row, members);
+  const applyLag = getApplyLag(row, members);
   return {
     name,
     address,
@@ -187,6 +201,6 @@ function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): Me
     version,
     isHealthy: issue === '' && isDiskHealthy(row),
     isAbsent: isAbsent(row),
-    ...(behind !== undefined && { behind }),
+    ...(applyLag !== undefined && { behind: applyLag }),
   };
 }

@@ -17,20 +17,22 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     getClusterStatus(source),
     getEventsSince(source, source.time - RECENT_WINDOW_MS),
   ]);
-  const unhealthy = services.filter(({ health }) => health !== 'healthy').sort(compareHealth);
-  const failing = unhealthy.filter(({ reason }) => reason === 'calls_failing');
-  const [failingSinceByService, slow] = await Promise.all([
+  const unhealthyServices = services
+    .filter(({ health }) => health !== 'healthy')
+    .sort(compareHealth);
+  const failingServices = unhealthyServices.filter(({ reason }) => reason === 'calls_failing');
+  const [failingSinceByService, slowServiceIssues] = await Promise.all([
     getFailingSince(
       source,
-      failing.map(({ name }) => name),
+      failingServices.map(({ name }) => name),
     ),
     findSlowServices(source, calls),
   ]);
   const memberIssues = clusterStatus === undefined ? [] : findMemberIssues(source, clusterStatus);
-  const serviceIssues = unhealthy.map((row) =>
+  const serviceIssues = unhealthyServices.map((row) =>
     toHealthIssue({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
   );
-  const issues = sortBySeverity(memberIssues, [...serviceIssues, ...slow]);
+  const issues = sortBySeverity(memberIssues, [...serviceIssues, ...slowServiceIssues]);
   return {
     issues: issues.slice(0, LINES_MAX),
     totalIssues: issues.length,
@@ -59,9 +61,11 @@ function sortBySeverity(
   memberIssues: readonly HealthIssue[],
   serviceIssues: readonly HealthIssue[],
 ): HealthIssue[] {
-  const broken = [...memberIssues, ...serviceIssues].filter(({ level }) => level === 'broken');
+  const brokenIssues = [...memberIssues, ...serviceIssues].filter(
+    ({ level }) => level === 'broken',
+  );
   return [
-    ...broken,
+    ...brokenIssues,
     ...[...serviceIssues, ...memberIssues].filter(({ level }) => level === 'risk'),
   ];
 }

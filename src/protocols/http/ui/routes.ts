@@ -84,22 +84,22 @@ class ViewStreams {
   /** Opens a stream of the view. Rejects if the view cannot be built. */
   open(c: Context<HttpEnv>, viewRequest: ViewRequest): Promise<Response> {
     const stream = new EventStream(c, this.#deps, HEARTBEAT_MS);
-    let latest: BuiltView | undefined;
-    let lastSent: BuiltView | undefined;
+    let latestView: BuiltView | undefined;
+    let lastSentView: BuiltView | undefined;
     const sendLatest = (): void => {
-      if (latest === undefined || latest === lastSent || stream.isFull) return;
-      lastSent = latest;
-      stream.write(encodeViewEvent(latest));
+      if (latestView === undefined || latestView === lastSentView || stream.isFull) return;
+      lastSentView = latestView;
+      stream.write(encodeViewEvent(latestView));
     };
     const unsubscribe = this.#viewCache.subscribe(viewRequest, {
       onView: (view) => {
-        latest = view;
+        latestView = view;
         sendLatest();
       },
       fail: (error) => {
         // Treat UNAVAILABLE on an established stream as a shutdown, because a stopping member
         // rejects reads just before it would notify the web UI.
-        const isShuttingDown = lastSent !== undefined && isRollcallError(error, 'UNAVAILABLE');
+        const isShuttingDown = lastSentView !== undefined && isRollcallError(error, 'UNAVAILABLE');
         if (isShuttingDown) stream.end(SHUTDOWN_EVENT);
         else stream.fail(toRollcallError(error));
       },

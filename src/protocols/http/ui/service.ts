@@ -47,8 +47,8 @@ export async function buildServiceView(
   const matchingInstances = serviceState.instances
     .filter((instance) => matchesQuery(instance, query))
     .sort(compareUnhealthyFirst);
-  const from = parseCount(query.from);
-  const page = matchingInstances.slice(from, from + UI_ROWS_MAX);
+  const pageOffset = parseCount(query.from);
+  const page = matchingInstances.slice(pageOffset, pageOffset + UI_ROWS_MAX);
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
   const rollout = parseRollout(service.settings);
@@ -157,16 +157,18 @@ async function listCallers(
   service: string,
 ): Promise<Pick<ServiceView, 'callers' | 'unreachableMembers' | 'accessNotice'>> {
   const request = { service, limit: UI_ROWS_MAX };
-  const local = await source.queryLocalMember('Callers', request);
-  if (local === undefined) {
+  const localResponse = await source.queryLocalMember('Callers', request);
+  if (localResponse === undefined) {
     const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
     return { callers: [], unreachableMembers: [], accessNotice };
   }
   const { responses, unreachableMembers } = await source.queryOtherMembers('Callers', request);
-  const reported = [local, ...responses].flatMap(({ callers }) => callers as readonly Caller[]);
+  const reportedCallers = [localResponse, ...responses].flatMap(
+    ({ callers }) => callers as readonly Caller[],
+  );
   // Omit callers without an address. Those are the member's own watches on behalf of HTTP clients,
   // including the web UI.
-  const externalCallers = reported.filter(({ identities }) => identities.some(isAddress));
+  const externalCallers = reportedCallers.filter(({ identities }) => identities.some(isAddress));
   const isBehind = ({ state }: Caller): boolean => state !== 'current';
   const callers = externalCallers
     .sort((a, b) => Number(isBehind(b)) - Number(isBehind(a)))

@@ -29,11 +29,11 @@ const FIRST_LOAD_PAGE_SIZE = 25;
 export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
   const rows: ServiceRow[] = [];
   const limit = source.isFirstRequest('services') ? FIRST_LOAD_PAGE_SIZE : 0;
-  for (let after = ''; ; ) {
-    const page = await source.read({ type: 'services', after, limit }, 'services');
+  for (let pageCursor = ''; ; ) {
+    const page = await source.read({ type: 'services', after: pageCursor, limit }, 'services');
     for (const service of page.services) rows.push(toServiceRow(service));
-    after = page.services.at(-1)?.name ?? '';
-    if (!page.more || after === '') return rows;
+    pageCursor = page.services.at(-1)?.name ?? '';
+    if (!page.more || pageCursor === '') return rows;
   }
 }
 
@@ -88,9 +88,9 @@ function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'>
   const { name, reason, instances, expected, up, suspect, lost } = row;
   if (reason === 'calls_failing')
     return { cause: toServiceRoute(name), causeText: 'View instances' };
-  const isRegistered =
+  const isCauseStillRegistered =
     instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);
-  return isRegistered
+  return isCauseStillRegistered
     ? { cause: toServiceRoute(name), causeText: 'View instances' }
     : { cause: `${toServiceRoute(name)}?tab=departures`, causeText: 'View departures' };
 }
@@ -120,15 +120,15 @@ export async function buildServicesView(
     listAllServices(source),
     getRecentCallStats(source),
   ]);
-  const find = (query.find ?? '').toLowerCase();
+  const searchText = (query.find ?? '').toLowerCase();
   const onlyUnhealthy = query.problems === 'true';
   const matchingRows = services
-    .filter(({ name }) => name.toLowerCase().includes(find))
+    .filter(({ name }) => name.toLowerCase().includes(searchText))
     .filter(({ health }) => !onlyUnhealthy || health !== 'healthy')
     .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
-  const order = COMPARATORS[query.order as keyof typeof COMPARATORS] ?? COMPARATORS.problems;
-  const from = parseCount(query.from);
-  const rows = matchingRows.sort(order).slice(from, from + UI_ROWS_MAX);
+  const comparator = COMPARATORS[query.order as keyof typeof COMPARATORS] ?? COMPARATORS.problems;
+  const pageOffset = parseCount(query.from);
+  const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
   return {
     rows,
     matching: matchingRows.length,
@@ -137,7 +137,7 @@ export async function buildServicesView(
       matchingRows.length > 0
         ? []
         : findSimilarNames(
-            find,
+            searchText,
             services.map(({ name }) => name),
           ),
   };

@@ -31,8 +31,8 @@ export async function buildNodeView(source: ViewDataSource, query: Query): Promi
     find === '' ? listChildren(source, path, after) : search(source, path, find),
   ]);
   const history = (valueHistory?.values ?? []).map(toValueVersion);
-  const [last] = history;
-  const author = last?.revision === value?.revision ? last : undefined;
+  const [latestVersion] = history;
+  const author = latestVersion?.revision === value?.revision ? latestVersion : undefined;
   const { actor = '', reason = '' } = author ?? {};
   return { path, ...(value && { value: { ...value, actor, reason } }), history, ...listing };
 }
@@ -79,10 +79,10 @@ function toValueVersion({
 async function listChildren(
   source: ViewDataSource,
   path: string,
-  after: string,
+  pageCursor: string,
 ): Promise<NodeListing> {
   const page = {
-    after: after === '' ? '' : lastPathSegment(after),
+    after: pageCursor === '' ? '' : lastPathSegment(pageCursor),
     limit: UI_ROWS_MAX,
     withData: false,
   };
@@ -107,25 +107,31 @@ function toChildRow({ path, stat }: TreeNode): NodeListing['children'][number] {
 export async function search(
   source: ViewDataSource,
   path: string,
-  find: string,
+  searchText: string,
 ): Promise<NodeListing> {
-  return source.cached(`search ${JSON.stringify([path, find])}`, async () => {
-    const text = find.toLowerCase();
+  return source.cached(`search ${JSON.stringify([path, searchText])}`, async () => {
+    const text = searchText.toLowerCase();
     const withData = path !== ROOT;
     const children: NodeListing['children'][number][] = [];
-    let remaining = UI_SEARCH_NODES_MAX;
+    let remainingNodeBudget = UI_SEARCH_NODES_MAX;
     for (const root of path === ROOT ? await listTopLevelPaths(source) : [path]) {
-      for (let after = ''; ; ) {
-        const request = { type: 'subtree', path: root, after, limit: 0, withData } as const;
+      for (let pageCursor = ''; ; ) {
+        const request = {
+          type: 'subtree',
+          path: root,
+          after: pageCursor,
+          limit: 0,
+          withData,
+        } as const;
         const result = await source.readIfAllowed(request, 'nodes');
         const nodes = result?.nodes ?? [];
         const matches = nodes.filter((node) => matchesSearch(node, text, withData));
         children.push(...matches.map(toChildRow));
-        remaining -= nodes.length;
-        if (children.length > UI_ROWS_MAX || remaining <= 0)
+        remainingNodeBudget -= nodes.length;
+        if (children.length > UI_ROWS_MAX || remainingNodeBudget <= 0)
           return { children: children.slice(0, UI_ROWS_MAX), hasMore: true };
         if (result?.more !== true) break;
-        after = nodes.at(-1)!.path;
+        pageCursor = nodes.at(-1)!.path;
       }
     }
     return { children, hasMore: false };

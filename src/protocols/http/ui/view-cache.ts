@@ -62,7 +62,7 @@ export interface BuiltView {
 
 /** Receives each changed build of a view, or a single error that ends the subscription. */
 export interface ViewSubscriber {
-  onView(built: BuiltView): void;
+  onView(builtView: BuiltView): void;
   fail(error: unknown): void;
 }
 
@@ -97,8 +97,8 @@ export class ViewCache {
     const { name, query, viewer, quotaKey } = request;
     const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal]);
     const key = JSON.stringify([viewerKey, name, Object.entries(query).sort()]);
-    const existing = this.#entries.get(key);
-    if (existing !== undefined) return existing;
+    const existingEntry = this.#entries.get(key);
+    if (existingEntry !== undefined) return existingEntry;
     if (!this.#hasCapacity(quotaKey)) this.#sweep();
     if (!this.#hasCapacity(quotaKey))
       throw overloadedError(
@@ -131,9 +131,9 @@ export class ViewCache {
       this.#entries.delete(key);
       this.#countByQuotaKey.add(entry.quotaKey, -1);
     }
-    const inUse = new Set([...this.#entries.values()].map(({ dataCache }) => dataCache));
+    const dataCachesInUse = new Set([...this.#entries.values()].map(({ dataCache }) => dataCache));
     for (const [viewerKey, dataCache] of this.#dataCaches)
-      if (!inUse.has(dataCache)) this.#dataCaches.delete(viewerKey);
+      if (!dataCachesInUse.has(dataCache)) this.#dataCaches.delete(viewerKey);
     if (this.#entries.size > 0) return;
     this.#stopSweeping?.();
     this.#stopSweeping = undefined;
@@ -201,10 +201,10 @@ class CachedView {
       if (this.#subscribers.size === 0) this.close();
     };
     this.get().then(
-      (built) => {
+      (builtView) => {
         if (!this.#subscribers.has(subscriber)) return;
-        subscriber.onView(built);
-        if (this.#subscribers.size === 1) this.#publishedTag = built.tag;
+        subscriber.onView(builtView);
+        if (this.#subscribers.size === 1) this.#publishedTag = builtView.tag;
         if (this.#cancelTimer === undefined) this.#scheduleRefresh();
       },
       (error) => {
@@ -235,10 +235,10 @@ class CachedView {
     const needsRebuild =
       this.#computeFingerprint() !== this.#inputFingerprint || this.#ageMs >= REFRESH_INTERVAL_MS;
     try {
-      const built = await (needsRebuild ? this.#rebuild() : (this.#latest ?? this.#rebuild()));
-      if (built.tag !== this.#publishedTag)
-        for (const subscriber of this.#subscribers) subscriber.onView(built);
-      this.#publishedTag = built.tag;
+      const builtView = await (needsRebuild ? this.#rebuild() : (this.#latest ?? this.#rebuild()));
+      if (builtView.tag !== this.#publishedTag)
+        for (const subscriber of this.#subscribers) subscriber.onView(builtView);
+      this.#publishedTag = builtView.tag;
     } catch (error) {
       for (const subscriber of this.#subscribers) subscriber.fail(error);
       this.#subscribers.clear();
@@ -265,9 +265,9 @@ class CachedView {
     if (this.#isBuilding) return this.#latest!;
     this.#isBuilding = true;
     this.#latest = this.#build().then(
-      (built) => {
+      (builtView) => {
         this.#isBuilding = false;
-        return built;
+        return builtView;
       },
       (error) => {
         this.#isBuilding = false;
@@ -286,12 +286,12 @@ class CachedView {
     const source = new ViewDataSource(deps, request.viewer, dataCache);
     try {
       const view = await VIEW_BUILDERS[request.name](source, request.query);
-      const built = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
+      const builtView = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
       this.#pauseMs = Math.max(
         UI_REFRESH_INTERVAL_MS,
         cpuTimeSinceMs(cpuBefore) * getPauseFactor(),
       );
-      return built;
+      return builtView;
     } finally {
       source.close();
     }

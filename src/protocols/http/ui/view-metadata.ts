@@ -12,7 +12,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
   const { service, time } = source;
   const { cluster, clusterEpoch, self, accessMode } = service.status();
   const { identities, namespace } = source.viewer.principal;
-  const others = service
+  const otherMembers = service
     .members()
     .map(({ status }) => status)
     .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
@@ -23,7 +23,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     member: self.name,
     // Link to the other members with protocol-relative URLs, so that the links use TLS only if the
     // current page does.
-    others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
+    others: otherMembers.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
     time,
     revision: self.appliedIndex,
     leaderlessSince: getLeaderlessSince(source),

@@ -65,12 +65,14 @@ function* listWatchers({ connections }: ZooKeeperContext): Iterable<WatcherStats
  */
 async function countDescriptors(): Promise<FileDescriptorStats | undefined> {
   try {
-    const [open, limits] = await Promise.all([
+    const [openDescriptors, limits] = await Promise.all([
       readdir('/proc/self/fd'),
       readFile('/proc/self/limits', 'utf8'),
     ]);
-    const max = /^Max open files +(\d+)/m.exec(limits)?.[1];
-    return max === undefined ? undefined : { open: open.length, max: Number(max) };
+    const maxDescriptors = /^Max open files +(\d+)/m.exec(limits)?.[1];
+    return maxDescriptors === undefined
+      ? undefined
+      : { open: openDescriptors.length, max: Number(maxDescriptors) };
   } catch {
     return undefined;
   }

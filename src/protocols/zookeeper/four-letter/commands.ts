@@ -237,17 +237,17 @@ function conf({ host, sessionTimeoutMsMax }: FourLetterStats): string {
 }
 
 function* wchs({ watchers }: FourLetterStats): Iterable<string> {
-  const seen = new Set<string>();
+  const watchedPaths = new Set<string>();
   let [connections, watches] = [0, 0];
   for (const { paths } of watchers) {
     connections++;
     for (const path of paths) {
-      seen.add(path);
+      watchedPaths.add(path);
       watches++;
       yield '';
     }
   }
-  yield `${connections} connections watching ${seen.size} paths\nTotal watches:${watches}\n`;
+  yield `${connections} connections watching ${watchedPaths.size} paths\nTotal watches:${watches}\n`;
 }
 
 function* wchc({ watchers }: FourLetterStats): Iterable<string> {
@@ -277,11 +277,11 @@ function* formatIndentedList(title: string, lines: Iterable<string>): Iterable<s
  * Formats `dump` as a ZooKeeper follower does, without expiry times, which only the leader knows.
  */
 function* dump({ owners, connections }: FourLetterStats): Iterable<string> {
-  const withEphemerals = owners.filter(({ paths }) => paths.length > 0);
+  const sessionsWithEphemerals = owners.filter(({ paths }) => paths.length > 0);
   yield `SessionTracker dump:\nGlobal Sessions(${owners.length}):\n`;
   for (const { session, timeoutMs } of owners) yield `${hex(session)}\t${timeoutMs}ms\n`;
-  yield `ephemeral nodes dump:\nSessions with Ephemerals (${withEphemerals.length}):\n`;
-  for (const { session, paths } of withEphemerals)
+  yield `ephemeral nodes dump:\nSessions with Ephemerals (${sessionsWithEphemerals.length}):\n`;
+  for (const { session, paths } of sessionsWithEphemerals)
     yield* formatIndentedList(`${hex(session)}:`, paths);
   yield `Connections dump:\nConnections Sets (0)/(${connections.length}):\n`;
   for (const { address, session } of connections)

@@ -66,10 +66,10 @@ export class FrameDecoder {
     if (this.#partialLength < LENGTH_BYTES) return undefined;
     const length = readInt32(this.#partial, 0);
     if (this.#rejectIfInvalid(length)) return undefined;
-    const end = LENGTH_BYTES + length;
-    this.#bufferUpTo(end);
-    if (this.#partialLength < end) return undefined;
-    const frame = this.#partial.subarray(LENGTH_BYTES, end);
+    const frameEnd = LENGTH_BYTES + length;
+    this.#bufferUpTo(frameEnd);
+    if (this.#partialLength < frameEnd) return undefined;
+    const frame = this.#partial.subarray(LENGTH_BYTES, frameEnd);
     this.#partial = EMPTY;
     this.#partialLength = 0;
     return frame;
@@ -93,9 +93,9 @@ export class FrameDecoder {
     if (byteCount <= 0) return;
     const length = this.#partialLength + byteCount;
     if (length > this.#partial.length) {
-      const grown = new Uint8Array(2 * length);
-      grown.set(this.#partial.subarray(0, this.#partialLength));
-      this.#partial = grown;
+      const largerBuffer = new Uint8Array(2 * length);
+      largerBuffer.set(this.#partial.subarray(0, this.#partialLength));
+      this.#partial = largerBuffer;
     }
     this.#partial.set(
       this.#chunk.subarray(this.#offset, this.#offset + byteCount),

@@ -89,12 +89,12 @@ export class JuteReader {
     if (length < 0) return undefined;
     const offset = this.#advance(length);
     if (offset < 0) return '';
-    const end = offset + length;
-    if (length > SHORT_STRING_BYTES) return this.#bytes.toString('utf8', offset, end);
+    const endOffset = offset + length;
+    if (length > SHORT_STRING_BYTES) return this.#bytes.toString('utf8', offset, endOffset);
     let text = '';
-    for (let i = offset; i < end; i++) {
+    for (let i = offset; i < endOffset; i++) {
       const code = this.#bytes[i]!;
-      if (code >= 0x80) return this.#bytes.toString('utf8', offset, end);
+      if (code >= 0x80) return this.#bytes.toString('utf8', offset, endOffset);
       text += String.fromCharCode(code);
     }
     return text;

@@ -125,13 +125,13 @@ function readSetWatches(reader: JuteReader, opcode: number): SetWatchesRequest {
  * Reads a non-null list of paths. A null path is replaced by `ifNull` where ZooKeeper tolerates it,
  * and is invalid otherwise.
  */
-function readPaths(reader: JuteReader, ifNull?: string): string[] {
+function readPaths(reader: JuteReader, nullReplacement?: string): string[] {
   const paths: string[] = [];
-  let remaining = reader.count();
-  if (remaining < 0) reader.markInvalid();
-  for (; remaining > 0; remaining--) {
-    const path = ifNull === undefined ? reader.text() : reader.maybeText();
-    paths.push(path ?? ifNull!);
+  let remainingPaths = reader.count();
+  if (remainingPaths < 0) reader.markInvalid();
+  for (; remainingPaths > 0; remainingPaths--) {
+    const path = nullReplacement === undefined ? reader.text() : reader.maybeText();
+    paths.push(path ?? nullReplacement!);
   }
   return paths;
 }
@@ -227,14 +227,17 @@ function readCreate(reader: JuteReader, opcode: number): CreateRequest | number 
  * the result includes a stat.
  */
 function readMultiCreate(reader: JuteReader, opcode: number): CreateRequest | number {
-  const create = readCreate(reader, opcode);
-  if (typeof create === 'number') return create;
-  return { ...create, withStat: create.nodeKind === 'container' || create.nodeKind === 'ttl' };
+  const createRequest = readCreate(reader, opcode);
+  if (typeof createRequest === 'number') return createRequest;
+  return {
+    ...createRequest,
+    withStat: createRequest.nodeKind === 'container' || createRequest.nodeKind === 'ttl',
+  };
 }
 
 function readAcl(reader: JuteReader): RequestedAclEntry[] {
   const acl: RequestedAclEntry[] = [];
-  for (let remaining = reader.count(); remaining > 0; remaining--)
+  for (let remainingEntries = reader.count(); remainingEntries > 0; remainingEntries--)
     acl.push({ permissions: reader.int(), scheme: reader.maybeText(), id: reader.maybeText() });
   return acl;
 }

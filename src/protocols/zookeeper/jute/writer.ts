@@ -47,11 +47,11 @@ export class JuteWriter {
    * their positions.
    */
   takeAll(): readonly Uint8Array[] {
-    const borrowed = this.#borrowed;
-    if (borrowed.length === 0) return this.#length === this.#start ? [] : [this.take()];
+    const borrowedChunks = this.#borrowed;
+    if (borrowedChunks.length === 0) return this.#length === this.#start ? [] : [this.take()];
     const chunks: Uint8Array[] = [];
     this.#borrowed = [];
-    for (const { bytes, offset } of borrowed) {
+    for (const { bytes, offset } of borrowedChunks) {
       if (offset > this.#start) chunks.push(this.#bytes.subarray(this.#start, offset));
       this.#start = offset;
       chunks.push(bytes);
@@ -176,13 +176,15 @@ export class JuteWriter {
    * caller that took them.
    */
   #grow(extraBytes: number): void {
-    const pending = this.#bytes.subarray(this.#start, this.#length);
-    const grown = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * (pending.length + extraBytes)));
-    grown.set(pending);
-    for (const borrowed of this.#borrowed) borrowed.offset -= this.#start;
+    const pendingBytes = this.#bytes.subarray(this.#start, this.#length);
+    const largerBuffer = Buffer.allocUnsafeSlow(
+      Math.max(SLAB_BYTES, 2 * (pendingBytes.length + extraBytes)),
+    );
+    largerBuffer.set(pendingBytes);
+    for (const borrowedChunk of this.#borrowed) borrowedChunk.offset -= this.#start;
     this.#frameStart -= this.#start;
     this.#length -= this.#start;
     this.#start = 0;
-    this.#bytes = grown;
+    this.#bytes = largerBuffer;
   }
 }

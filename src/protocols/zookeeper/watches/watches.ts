@@ -325,8 +325,8 @@ export class Watches {
   }
 
   #getOrCreatePath(path: string): WatchedPath {
-    const existing = this.#byPath.get(path);
-    if (existing !== undefined) return existing;
+    const existingPath = this.#byPath.get(path);
+    if (existingPath !== undefined) return existingPath;
     const watchedPath: WatchedPath = { path, kinds: 0, pending: [], node: 0, names: 0, subtree: 0 };
     this.#byPath.set(path, watchedPath);
     return watchedPath;
@@ -344,8 +344,9 @@ export class Watches {
   #fire(watchEvent: OrderedWatchEvent, watchedPath: WatchedPath, kinds: number): void {
     this.#queuedEvents.push(watchEvent);
     const { path, type } = watchEvent;
-    const dropped = this.#dropped.get(path);
-    if (dropped !== undefined) this.#dropped.set(path, dropped | KINDS_DROPPED_BY_EVENT[type]);
+    const droppedKinds = this.#dropped.get(path);
+    if (droppedKinds !== undefined)
+      this.#dropped.set(path, droppedKinds | KINDS_DROPPED_BY_EVENT[type]);
     this.#setKinds(watchedPath, watchedPath.kinds & ~(kinds & ONE_SHOT));
     this.#pathsToPrune.add(watchedPath);
   }

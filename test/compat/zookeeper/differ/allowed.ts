@@ -95,7 +95,7 @@ function isInvalidPath(path: string | null | undefined, request: ZkRequest): boo
   if (path === undefined) return false;
   if (path === null) return getOpcode(request) === OPCODES.addWatch;
   if (!/^\/([^/]+(\/[^/]+)*)?$/.test(path)) return true;
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern matches control characters on purpose.
   return /\/\.\.?(\/|$)|[\u0000-\u001f\u007f-\u009f\ud800-\uf8ff\ufff0-\uffff]/.test(path);
 }
 

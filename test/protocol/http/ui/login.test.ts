@@ -56,7 +56,7 @@ type Headers = Readonly<Record<string, string>>;
 interface HttpResponse {
   readonly status: number;
   readonly cookie: string;
-  // biome-ignore lint/suspicious/noExplicitAny: what a browser sees that knows no types.
+  // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
   readonly body: any;
 }
 
