@@ -139,7 +139,7 @@ test(
     const topOutput = await processes.run('top', '--interval', '500ms');
     const headline = (text: string) => normalizeOutput(text.split('\n')[0], { n: /\d+/g });
     expect(headline(out)).toMatchInlineSnapshot(
-      `"leader r<n>, term <n>; survives 1 member failure   <n>:<n>:<n>"`,
+      `"leader r<n>, term <n>; survives <n> member failure   <n>:<n>:<n>"`,
     );
     expect(headline(topOutput.out)).toBe(headline(out));
     expect(

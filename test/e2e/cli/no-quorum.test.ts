@@ -83,7 +83,7 @@ it('without a quorum, `status` and `doctor` never advise restarting or wiping a 
 it('without a quorum, `lock` with no timeout keeps waiting and reports that the cluster is not responding', async () => {
   const lockProcess = processes.start('lock', 'nightly', '--', 'echo', 'never');
   await lockProcess.until(({ err }) =>
-    /waiting .* cluster, which is not responding/.test(err) ? 1 : undefined,
+    /waiting .*, but the cluster is not responding/.test(err) ? 1 : undefined,
   );
   lockProcess.kill('SIGTERM');
   expect(await lockProcess.ended).toMatchObject({ code: 143, out: '' });

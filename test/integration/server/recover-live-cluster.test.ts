@@ -111,14 +111,14 @@ test('disaster recovery is rejected while a member is running, and needs the joi
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
   );
   const peerAuth = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
-  const { responding } = await recover({ peerAuth, isDryRun: true });
+  const { responding } = await recover({ trust: peerAuth, isDryRun: true });
   expect(responding.map(({ name }) => name)).toEqual(['r2']);
   // The running member may have more data than the given data directories.
-  await expect(recover({ peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(recover({ trust: peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,
   );
   const wrongSecretOptions = {
-    peerAuth: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
+    trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
     out: join(dir, 'n'),
   };
   const errorMessage = await recover(wrongSecretOptions).then(() => '', String);
