@@ -124,7 +124,7 @@ const MODULE_PATCHES = {
       "new Worker(new URL('./thread.js', import.meta.url), { workerData })",
       `new Worker(getAsset('${THREAD}', 'utf8'), { workerData, eval: true })`,
     )}`,
-  '/dist/protocols/http/ui/files.js': (code) =>
+  '/dist/protocols/http/ui/static-files.js': (code) =>
     replaceOrThrow(code, 'node:fs/promises', 'own:files'),
   '/dist/protocols/http/routes/openapi.js': (code) =>
     replaceOrThrow(code, 'node:fs/promises', 'own:files'),

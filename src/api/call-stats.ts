@@ -14,9 +14,9 @@ import {
 import { invalidArgument, type RollcallError } from '../model/errors.js';
 import { CALLS_INSTANCE_MINUTES, CALLS_MINUTES, CALLS_ROWS_MAX } from '../model/limits.js';
 import { validateName } from '../model/path.js';
-import { fromSplitCallsMessage } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/message-types.js';
-import type { Service } from '../server/service.js';
+import { fromSplitCallsMessage } from '../rpc/proto-conversions.js';
+import type { Service } from '../server/member-api.js';
 import { fanOutToMembers, type RequestContext } from './member-fanout.js';
 
 const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;

@@ -6,7 +6,7 @@
 
 import type { Logger, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
-import type { Attachment, AttachOptions, Service, Sink } from '../server/service.js';
+import type { Attachment, AttachOptions, Service, Sink } from '../server/member-api.js';
 
 /** Logs an unexpected error and returns the error to send to the client. */
 export type FaultHandler = (error: unknown) => RollcallError;

@@ -8,7 +8,7 @@ import type { CommandBody } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../model/limits.js';
 import type { Outgoing } from '../rpc/message-types.js';
-import type { Attachment, Delivery, Request, Service } from '../server/service.js';
+import type { Attachment, Delivery, Request, Service } from '../server/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal, RequestContext } from './member-fanout.js';
 import {

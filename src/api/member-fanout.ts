@@ -3,10 +3,10 @@
  * itself.
  */
 import type * as wire from '../gen/index.js';
-import { codec, services } from '../rpc/definitions.js';
-import { fromErrorDetail } from '../rpc/failure.js';
+import { fromErrorDetail } from '../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
-import type { AttachOptions, Service } from '../server/service.js';
+import { codec, services } from '../rpc/service-definitions.js';
+import type { AttachOptions, Service } from '../server/member-api.js';
 
 type ClusterMethod = Exclude<keyof wire.Services['Cluster'], 'Backup'>;
 export type RequestOf<MethodName extends ClusterMethod> =

@@ -10,13 +10,19 @@ import { encodeBody, validateBody } from '../codec/command.js';
 import { Consistency } from '../gen/index.js';
 import { assert } from '../lib/assert.js';
 import type { CommandBody } from '../model/command.js';
+import type { Outcome, RejectedOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
-import { asRevision } from '../model/ids.js';
-import type { Outcome, RejectedOutcome } from '../model/outcome.js';
-import { formatRejection } from '../rpc/failure.js';
+import { asRevision } from '../model/id-types.js';
+import { formatRejection } from '../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
-import type { Query, QueryResult } from '../server/query.js';
-import type { Delivery, ReadRequest, Request, Service, WriteRequest } from '../server/service.js';
+import type {
+  Delivery,
+  ReadRequest,
+  Request,
+  Service,
+  WriteRequest,
+} from '../server/member-api.js';
+import type { Query, QueryResult } from '../server/read-query-types.js';
 
 export interface Operation<Message = never, Response = unknown> {
   readonly toRequest: RequestBuilder<Message>;

@@ -4,17 +4,21 @@
  * port.
  */
 
+import {
+  applySpecDefaults,
+  generateCandidateIds,
+  validateSpec,
+} from '../catalog/registration-spec.js';
 import { validateRegistrationTags } from '../catalog/reserved-tags.js';
-import { applySpecDefaults, generateCandidateIds, validateSpec } from '../catalog/spec.js';
 import { encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { extractHost, isLoopback } from '../lib/net/address.js';
 import type { Deregister, Register, UpdateInstance } from '../model/command.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
-import { asRevision, type Revision } from '../model/ids.js';
+import { asRevision, type Revision } from '../model/id-types.js';
 import type { InstanceSpec, RegistrationFields } from '../model/instance.js';
-import { fromStateEnum } from '../rpc/convert.js';
-import type { Service } from '../server/service.js';
+import { fromStateEnum } from '../rpc/proto-conversions.js';
+import type { Service } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
 
 /**

@@ -6,7 +6,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { generateCandidateIds, nextCandidateId } from '../catalog/spec.js';
+import { generateCandidateIds, nextCandidateId } from '../catalog/registration-spec.js';
 import { buildInstance, decodeInstance, instancePath } from '../codec/instance.js';
 import { DELIBERATE_REMOVAL_MESSAGES } from '../codec/leave-reason.js';
 import type * as wire from '../gen/index.js';
@@ -16,7 +16,7 @@ import type { Cancel, Time } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import type { TreeEvent } from '../model/event.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import {
   REQUEST_TIMEOUT_MS_MAX,
@@ -24,9 +24,9 @@ import {
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../model/limits.js';
 import type { TreeNode } from '../model/node.js';
-import { fromStateEnum, toInstanceMessage, toStateEnum } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/message-types.js';
-import type { Attachment, Delivery, Request } from '../server/service.js';
+import { fromStateEnum, toInstanceMessage, toStateEnum } from '../rpc/proto-conversions.js';
+import type { Attachment, Delivery, Request } from '../server/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal } from './member-fanout.js';
 import { expectOutcome, getRejection, type SuccessDelivery, toWriteRequest } from './operation.js';

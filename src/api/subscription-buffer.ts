@@ -5,12 +5,12 @@
  * message that confirms a revision (such as a bookmark) is sent only after all changes up to that
  * revision.
  */
-import { type BacklogBatch, InstanceBacklog } from '../catalog/event-translator.js';
-import { type ServiceSnapshot, SnapshotAssembler } from '../catalog/snapshot.js';
+import { type BacklogBatch, InstanceBacklog } from '../catalog/instance-event-translator.js';
+import { type ServiceSnapshot, SnapshotAssembler } from '../catalog/snapshot-assembler.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import type { TreeNode } from '../model/node.js';
-import type { Delivery } from '../server/service.js';
+import type { Delivery } from '../server/member-api.js';
 
 const NO_MESSAGES: readonly never[] = [];
 

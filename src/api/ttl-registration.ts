@@ -10,18 +10,18 @@ import { validateBody } from '../codec/command.js';
 import { buildInstance, decodeInstance, decodeSpec, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import type { SessionAttached } from '../model/command-outcome.js';
 import {
   type ErrorCode,
   invalidArgument,
   isRollcallError,
   RollcallError,
 } from '../model/errors.js';
-import { asRevision, type Revision } from '../model/ids.js';
+import { asRevision, type Revision } from '../model/id-types.js';
 import { type Instance, type InstanceSpec, isHealthy } from '../model/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
-import type { SessionAttached } from '../model/outcome.js';
 import { validateName } from '../model/path.js';
-import type { Query } from '../server/query.js';
+import type { Query } from '../server/read-query-types.js';
 import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
 import type { Principal, RequestContext } from './member-fanout.js';
@@ -40,7 +40,7 @@ import {
   type RegistrationTarget,
   type TtlOwner,
   type TtlRegistration,
-} from './ttl-holder.js';
+} from './ttl-ownership.js';
 
 export interface TtlRegistrationResult {
   readonly instance: Instance;

@@ -6,8 +6,8 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { type BackupHeader, decodeBackupHeader, decodeRows } from '../codec/checkpoint.js';
+import { isNodeRow, isSessionRow } from '../codec/checkpoint-row.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
-import { isNodeRow, isSessionRow } from '../codec/row.js';
 import { writeFileAtomic } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 import {

@@ -5,7 +5,7 @@
  */
 import type { Instance } from '../model/instance.js';
 import type { Split } from '../model/split.js';
-import type { InstanceChange } from './changes.js';
+import type { InstanceChange } from './instance-changes.js';
 import type { SettingsView } from './service-view.js';
 
 /**

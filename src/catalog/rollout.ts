@@ -9,6 +9,7 @@ import { OFF, ON, ROLLOUT_FIELD_NAMES, validateSettingsField } from '../codec/ba
 import type { SplitReport } from '../model/call-stats.js';
 import type { CallSummary, Rollout, RolloutState } from '../model/rollout.js';
 import type { ServiceSettings } from '../model/settings.js';
+import { type Evaluation, evaluateStep, type Metric } from './canary-analysis.js';
 import {
   decodeBaseline,
   encodeBaseline,
@@ -16,8 +17,7 @@ import {
   sumReports,
   updateBaseline,
 } from './rollout-baseline.js';
-import { type Evaluation, evaluateStep, type Metric } from './rollout-verdict.js';
-import { getStageKey, parseSplit, toSplitFields } from './split.js';
+import { getStageKey, parseSplit, toSplitFields } from './traffic-split.js';
 
 export function parseRollout(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
   const split = parseSplit(settings);

@@ -4,14 +4,14 @@
  * format its result. Pure.
  *
  * The input is the instance list at one revision, with operator drains applied. It includes a
- * timed-out instance only while the leader has decided to keep serving it (`suspects.ts`).
+ * timed-out instance only while the leader has decided to keep serving it (`suspect-selection.ts`).
  */
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
 import type { Split } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
-import { matchesFilter, toFilterKey } from './filter.js';
-import { getSide, isAssignedToNewVersion, parseSplit, type Side } from './split.js';
+import { matchesFilter, toFilterKey } from './instance-filter.js';
+import { getSide, isAssignedToNewVersion, parseSplit, type Side } from './traffic-split.js';
 
 const PERCENT = 100;
 /** The largest weight of an SRV record. */

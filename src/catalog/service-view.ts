@@ -5,15 +5,15 @@
  * previous list yields the new list.
  */
 import { decodeInstance, servicePath } from '../codec/instance.js';
-import { decodeSettings } from '../codec/settings.js';
+import { decodeSettings } from '../codec/service-settings.js';
 import type { Cause, EventType } from '../model/event.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
 import { compareByCreation, type TreeNode } from '../model/node.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
-import { classifyChange, type InstanceChange } from './changes.js';
 import { getClusterId } from './epoch-compare.js';
-import { decodeInstances, matchesFilter } from './filter.js';
+import { classifyChange, type InstanceChange } from './instance-changes.js';
+import { decodeInstances, matchesFilter } from './instance-filter.js';
 
 /** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
 export interface SnapshotInfo {

@@ -10,8 +10,8 @@ import { count } from '../format/units.js';
 import { isHealthy } from '../model/instance.js';
 import { Failure, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
+import { describeInstanceName, type InstanceName } from './option-parsers.js';
 import { printText } from './output.js';
-import { describeInstanceName, type InstanceName } from './parse.js';
 
 /**
  * Requires a `--reason` except in a dry run, because other operators will see the drain or block

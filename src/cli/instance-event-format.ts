@@ -5,7 +5,7 @@
  */
 
 import type { Instance, InstanceEvent } from '../client/index.js';
-import { formatAddress, getDisplayState } from '../format/names.js';
+import { formatAddress, getDisplayState } from '../format/addresses-and-ids.js';
 import { displayWidth, pad, printable } from './output.js';
 
 /**

@@ -22,7 +22,7 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { systemHostNetwork } from '../client/registration/address/interfaces.js';
+import { systemHostNetwork } from '../client/registration/address/host-network.js';
 import { exponentialDelayMs } from '../lib/backoff.js';
 import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 import { isPort, PORT_MAX, parseEndpoint } from '../lib/net/address.js';
@@ -30,12 +30,12 @@ import {
   LISTENERS,
   type ListenerDefinition,
   OPTIONAL_LISTENERS,
-} from '../protocols/definitions.js';
-import { fetchDirectly } from './direct-fetch.js';
+} from '../protocols/listener-definitions.js';
 import { Failure, UsageError } from './errors.js';
 import { onSignals, terminationSignals, waitForAbort } from './exec/signals.js';
+import { fetchDirectly } from './fetch-without-proxy.js';
 import { identifyListener } from './hints/connection-failure.js';
-import { MEMBER_ENVIRONMENT } from './member/process.js';
+import { MEMBER_ENVIRONMENT } from './member/process-tuning.js';
 import { openDataDir } from './member/start-failure.js';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));

@@ -3,7 +3,7 @@
  * Entry point of the CLI. Runs one command and converts any error into a message and an exit code.
  */
 import { CommanderError } from 'commander';
-import { resolveEndpoints } from './context.js';
+import { resolveEndpoints } from './command-helpers.js';
 import { describeFailure, EXIT, Exit } from './errors.js';
 import { exitWithSignal, keepIgnoringHangup } from './exec/signals.js';
 import {

@@ -4,7 +4,7 @@
  */
 import { styleText } from 'node:util';
 import type { InstanceState } from '../model/instance.js';
-import { type DataFormat, isDataFormat, type Output } from './parse.js';
+import { type DataFormat, isDataFormat, type Output } from './option-parsers.js';
 
 type Style = 'red' | 'green' | 'yellow' | 'cyan' | 'dim' | 'bold';
 

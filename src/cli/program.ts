@@ -6,8 +6,8 @@ import { resolve } from 'node:path';
 import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
 import { VERSION } from '../gen/version.js';
-import { Command } from './context.js';
-import { useContext } from './contexts.js';
+import { useContext } from './cluster-contexts.js';
+import { Command } from './command-helpers.js';
 import {
   ALL_FLAG,
   findCommandIndex,
@@ -15,8 +15,8 @@ import {
   getVisibleOptions,
   ShortHelp,
 } from './help.js';
+import { parseEndpoints } from './option-parsers.js';
 import { printableError } from './output.js';
-import { parseEndpoints } from './parse.js';
 
 type CommandRegistrar = (program: Command) => void;
 
@@ -66,7 +66,7 @@ const COMMAND_GROUPS: Readonly<
     sessions: async () => (await import('./commands/sessions.js')).addSessions,
     namespace: async () => (await import('./commands/namespace.js')).addNamespace,
     access: async () => (await import('./commands/access.js')).addAccess,
-    context: async () => (await import('./contexts.js')).addContext,
+    context: async () => (await import('./cluster-contexts.js')).addContext,
     tree: async () => (await import('./commands/tree/tree.js')).addTree,
     mirror: async () => (await import('./commands/mirror/command.js')).addMirror,
     backup: async () => (await import('./commands/backup.js')).addBackup,

@@ -9,22 +9,22 @@ import type { Random, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { ROOT, validatePath } from '../model/path.js';
-import { services } from '../rpc/definitions.js';
-import { toPlainMessage } from '../rpc/schema.js';
+import { toPlainMessage } from '../rpc/protobuf-schema.js';
+import { services } from '../rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
+import { EndSignal } from './core/async-context.js';
 import type { ChannelFactory } from './core/channel.js';
 import { Connection } from './core/connection.js';
-import { EndSignal } from './core/context.js';
 import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js';
 import type { Endpoints } from './core/endpoints.js';
 import type { Entropy } from './core/entropy.js';
 import { createWarningEmitter } from './core/log.js';
 import { type DialCounter, MemberConnections } from './core/member-connections.js';
+import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
 import { abortedError, clientClosedError, planProbe, waitTimeoutError } from './core/operation.js';
 import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
-import { TreeCalls, type TreeCallsOptions } from './core/tree-calls.js';
-import type { UnaryResult } from './core/unary.js';
+import type { UnaryResult } from './core/unary-calls.js';
 import {
   check,
   checkNonNegativeInteger,
@@ -32,7 +32,7 @@ import {
   checkServiceWatch,
   checkSignal,
   invalidArgumentError,
-} from './core/validate.js';
+} from './core/validate-arguments.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
 import {
@@ -40,19 +40,19 @@ import {
   readInstances,
   readServices,
   streamInstanceEvents,
-} from './discovery/catalog.js';
+} from './discovery/catalog-operations.js';
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
 import { SEMAPHORE_LIMIT_MAX } from './limits.js';
+import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
 import { createLock, createSemaphore } from './recipes/lock.js';
 import { type RecipeDeps, SharedSession } from './recipes/shared-session.js';
-import type { ClusterAddresses } from './registration/address/detect.js';
-import type { HostNetwork } from './registration/address/interfaces.js';
-import { Registrations } from './registration/registrations.js';
+import type { ClusterAddresses } from './registration/address/address-detector.js';
+import type { HostNetwork } from './registration/address/host-network.js';
+import { Registrations } from './registration/registration-manager.js';
 import type * as api from './types.js';
-import { NodeValue } from './value.js';
 
 /**
  * The client's external dependencies (network, clock, randomness), which tests replace with fakes.
@@ -188,7 +188,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return super.create(path, data, options);
   }
 
-
   async session(options: api.SessionOptions = {}): Promise<api.Session> {
     checkOptions('session', options);
     this.#checkOpen(options.signal);
@@ -229,7 +228,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     checkRecipePath(path);
     return createElection(this.#recipeDeps, path);
   }
-
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
     return readServices(this.#context, options);
@@ -296,7 +294,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return streamInstanceEvents({ time: this.#context.time, watch }, service, options);
   }
 
-
   value(path: string): api.Value<string>;
   value<T>(path: string, options: api.ValueOptions<T>): api.Value<T>;
   value<T>(path: string, options: api.ValueOptions<T> = {}): api.Value<T> {
@@ -316,7 +313,6 @@ export class RollcallClient extends TreeCalls implements api.Client {
     };
     return new NodeValue(valueDeps, path, options);
   }
-
 
   async status(options: api.MemberCallOptions = {}): Promise<api.MemberStatusView> {
     checkOptions('status', options);

@@ -7,20 +7,20 @@ import { systemRandom } from '../lib/system-random.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
 import { normalizeNamespace } from '../model/namespace.js';
-import { messageWithoutCode } from '../rpc/failure.js';
+import { messageWithoutCode } from '../rpc/error-conversion.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
+import { createSecurityProvider } from './core/channel-security.js';
 import { Endpoints } from './core/endpoints.js';
 import { systemEntropy } from './core/entropy.js';
 import { createGrpcChannelFactory } from './core/grpc-channel.js';
 import { createWarningEmitter } from './core/log.js';
 import { processDialCounter } from './core/member-connections.js';
-import { createSecurityProvider } from './core/security.js';
 import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
-import { invalidArgumentError, normalizeEndpoint } from './core/validate.js';
+import { invalidArgumentError, normalizeEndpoint } from './core/validate-arguments.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
 import { type ClientConfig, resolveClientConfig } from './options.js';
-import { systemHostNetwork } from './registration/address/interfaces.js';
+import { systemHostNetwork } from './registration/address/host-network.js';
 import type { Client, ClientOptions } from './types.js';
 
 /**

@@ -15,5 +15,5 @@ export type {
 } from '../model/instance.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../model/node.js';
 export { connect } from './connect.js';
-export { ids } from './recipes/ids.js';
+export { ids } from './recipes/id-generator.js';
 export type * from './types.js';

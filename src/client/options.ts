@@ -11,8 +11,8 @@ import { validateNamespaceName } from '../model/namespace.js';
 import { ROOT, validatePath } from '../model/path.js';
 import { createSafeLogger, LOG_LEVELS } from './core/log.js';
 import { PathPrefix } from './core/operation.js';
-import { RECONNECT_BACKOFF } from './core/time.js';
-import { check, checkOptions, checkText } from './core/validate.js';
+import { RECONNECT_BACKOFF } from './core/timers.js';
+import { check, checkOptions, checkText } from './core/validate-arguments.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';
 
 /** Validated client configuration with all defaults applied. See `ClientOptions` for the fields. */

@@ -46,7 +46,7 @@ export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
  * The fields of a traffic split: the new version's tag, its percentage of users, and the hash seed
- * (`catalog/split.ts`). Either all three are set or none.
+ * (`catalog/traffic-split.ts`). Either all three are set or none.
  */
 export const SPLIT_FIELD_NAMES = ['split.tag', 'split.weight', 'split.seed'] as const;
 

@@ -6,9 +6,9 @@ import { type ClusterEpoch, formatEpochToken, parseEpochToken } from '../model/c
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { CheckpointMeta, CheckpointRow } from '../model/raft-log.js';
 import { ByteWriter, decodeWith } from './byte-buffer.js';
-import { COUNT, text } from './fields.js';
+import { COUNT, text } from './command-field-codecs.js';
 import { SNAPSHOT } from './log-batch.js';
-import { encodeWith, structCodec } from './struct.js';
+import { encodeWith, structCodec } from './struct-codec.js';
 
 const CHECKPOINT_META_SCHEMA = structCodec<CheckpointMeta>({
   formatVersion: COUNT,

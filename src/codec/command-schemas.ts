@@ -1,10 +1,11 @@
 /**
  * The field schema of every command kind. A command's encoder, decoder and validation are derived
  * from its entry here, as is the set of fields that get a namespace root prefix. Node writes, which
- * make up most of the log, have hand-written codecs instead (`codec/operation.ts`).
+ * make up most of the log, have hand-written codecs instead (`codec/node-operations.ts`).
  */
 import { RULE_KINDS } from '../model/access.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
+import type { RejectedOutcome } from '../model/command-outcome.js';
 import { REJECTION_CODES } from '../model/errors.js';
 import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
 import {
@@ -13,12 +14,11 @@ import {
   validateQualifiedName,
   validateQualifiedPath,
 } from '../model/namespace.js';
-import type { RejectedOutcome } from '../model/outcome.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
-import * as field from './fields.js';
+import * as field from './command-field-codecs.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
-import { RULE, RULE_NAME } from './rule.js';
-import { structCodec } from './struct.js';
+import { RULE, RULE_NAME } from './rbac-rule.js';
+import { structCodec } from './struct-codec.js';
 
 /** The fields of a rejected outcome, except for its `type` discriminant. */
 export const REJECTION_FIELDS = {

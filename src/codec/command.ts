@@ -22,7 +22,7 @@ import type {
   TransactOperation,
 } from '../model/command.js';
 import type { RollcallError } from '../model/errors.js';
-import { asMemberId, asSessionId, type MemberId } from '../model/ids.js';
+import { asMemberId, asSessionId, type MemberId } from '../model/id-types.js';
 import {
   CREATE_COUNT_MAX,
   NODE_DATA_BYTES_MAX,
@@ -33,7 +33,6 @@ import { validateNamespaceName } from '../model/namespace.js';
 import { validatePath } from '../model/path.js';
 import { readIdentities } from './author.js';
 import { ByteReader, ByteWriter, DecodeError } from './byte-buffer.js';
-import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
 import {
   validateAcl,
   validateAuditInfo,
@@ -41,9 +40,10 @@ import {
   validateSize,
   validateText,
   validateVersion,
-} from './fields.js';
+} from './command-field-codecs.js';
+import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
 import { IDENTITIES_MAX } from './limits.js';
-import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
+import { readOperation, readTransact, writeOperation, writeTransact } from './node-operations.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 
 /**

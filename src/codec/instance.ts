@@ -5,7 +5,7 @@
  */
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
-import { asRevision } from '../model/ids.js';
+import { asRevision } from '../model/id-types.js';
 import type {
   Instance,
   InstanceSpec,
@@ -18,7 +18,7 @@ import { extractNamespaceRoot, toClientName, toClientPath } from '../model/names
 import type { TreeNode } from '../model/node.js';
 import { childPath, isWithin, lastPathSegment, parentPath, ROOT } from '../model/path.js';
 import { validateInstanceUrl } from './instance-address.js';
-import { asString, type JsonObject, parseObject, parseRecord } from './json.js';
+import { asString, type JsonObject, parseObject, parseRecord } from './untrusted-json.js';
 
 export const SERVICES_ROOT = '/services';
 

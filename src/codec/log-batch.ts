@@ -7,7 +7,7 @@
 import { assert } from '../lib/assert.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../model/audit-records.js';
 import { MAX_SUPPORTED_VERSION, VERSION_MAX } from '../model/cluster-version.js';
-import { asIndex, asMemberId, asTerm } from '../model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../model/id-types.js';
 import type {
   Configuration,
   ConfiguredMember,
@@ -18,8 +18,8 @@ import type {
   SnapshotMeta,
 } from '../model/raft-log.js';
 import { type ByteReader, ByteWriter, decodeWith, tryRead } from './byte-buffer.js';
-import { COUNT, oneOf, text } from './fields.js';
-import { listOf, optional, structCodec } from './struct.js';
+import { COUNT, oneOf, text } from './command-field-codecs.js';
+import { listOf, optional, structCodec } from './struct-codec.js';
 
 const BATCH_KINDS: readonly LogBatchKind[] = ['command', 'noop', 'configuration'];
 

@@ -1,6 +1,6 @@
 /** Codec for the membership requests and responses that members forward to each other. */
 import { ERROR_CODES, type ErrorCode } from '../model/errors.js';
-import { asRevision } from '../model/ids.js';
+import { asRevision } from '../model/id-types.js';
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import {
   MEMBER_ACTIONS,
@@ -11,9 +11,9 @@ import {
 } from '../model/membership.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
-import { COUNT, FLAG, TEXT, text } from './fields.js';
+import { COUNT, FLAG, TEXT, text } from './command-field-codecs.js';
 import { MEMBERSHIP_TEXT_BYTES_MAX } from './limits.js';
-import { structCodec } from './struct.js';
+import { structCodec } from './struct-codec.js';
 
 /** Upper bound on the UTF-8 bytes per UTF-16 code unit. */
 const CHARACTER_BYTES = 4;

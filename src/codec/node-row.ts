@@ -6,13 +6,13 @@
 
 import type { ChangeAuthor } from '../model/audit-records.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
-import { asRevision, asSessionId, type SessionId } from '../model/ids.js';
+import { asRevision, asSessionId, type SessionId } from '../model/id-types.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedPath } from '../model/namespace.js';
 import { type AclEntry, type NodeStat, NULL_DATA } from '../model/node.js';
 import { findReasonOffset, readAuthor, validateAuthor } from './author.js';
 import { ByteReader, type ByteWriter } from './byte-buffer.js';
-import { NODE_KINDS, readAcl, writeAcl } from './operation.js';
+import { NODE_KINDS, readAcl, writeAcl } from './node-operations.js';
 
 /** The first byte of every checkpoint value: the cluster version that introduced its format. */
 export const ROW_FORMAT = FIRST_VERSION;

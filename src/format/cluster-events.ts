@@ -15,7 +15,7 @@ import type {
   MemberEvents,
 } from '../client/index.js';
 import { unreachable } from '../lib/assert.js';
-import { describeSession } from './names.js';
+import { describeSession } from './addresses-and-ids.js';
 import { count, describeDuration } from './units.js';
 
 /** The start of a member's process. */

@@ -35,8 +35,8 @@ export interface AccessRule {
    */
   readonly grants: readonly string[];
   /**
-   * Holder and token rules only. The roles to assign. A built-in role service:NAME exists for every
-   * service name.
+   * Names of the roles to assign, for role bindings (kind "holder") and tokens only. A built-in
+   * role service:NAME exists for every service name.
    */
   readonly roles: readonly string[];
   /** Token rules only. Hex-encoded SHA-256 hash of the token's secret part. */

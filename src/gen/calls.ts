@@ -6,8 +6,9 @@
  */
 export interface CallTimes {
   readonly failures: number;
-  /** Total and maximum (`max_us`) duration of the calls, in microseconds. */
+  /** Total duration of the calls, in microseconds. */
   readonly sumUs: number;
+  /** Duration of the slowest call, in microseconds. */
   readonly maxUs: number;
   /**
    * Histogram buckets as flattened (bucket index, count) pairs in ascending index order. Empty
@@ -68,11 +69,13 @@ export interface CallsRow {
   readonly requests: number;
   readonly failures: number;
   /**
-   * Median latency. The median and p99 come from histogram buckets and may be up to 20% too high;
-   * `max_ms` is exact.
+   * Median latency in milliseconds. Estimated from histogram buckets, so it may be up to 20% too
+   * high.
    */
   readonly medianMs: number;
+  /** p99 latency in milliseconds. Estimated from histogram buckets, so it may be up to 20% too high. */
   readonly p99Ms: number;
+  /** Exact maximum latency, in milliseconds. */
   readonly maxMs: number;
   /** Peak number of clients that reported within one minute. Not tracked (0) for per-instance rows. */
   readonly callers: number;

@@ -53,7 +53,10 @@ export type Catalog = {
    * those.
    */
   readonly Suspects: Method<SuspectsRequest, SuspectsResponse>;
-  /** Removes all suspects of a service, whether or not they are served to clients. */
+  /**
+   * Removes all suspects (timed-out instances that may still be alive) of a service, whether or not
+   * they are served to clients.
+   */
   readonly DropSuspects: Method<DropSuspectsRequest, DropSuspectsResponse>;
   /**
    * Returns the last 50 ended registrations of a service, each with the reason why the instance was
@@ -161,8 +164,8 @@ export interface ServiceSettings {
   readonly policy: string;
   /**
    * Protection threshold, in percent. While healthy instances make up less than this percentage of
-   * healthy plus suspect instances, suspects are served too. Drained and failed instances are never
-   * served. 0 means unset.
+   * healthy plus suspect (timed-out) instances, the suspects are served too. Drained and failed
+   * instances are never served. 0 means unset.
    */
   readonly minimumHealthy: number;
   /** Free-form key-value settings. */
@@ -258,7 +261,7 @@ export interface OverridesResponse {
 
 export interface DeparturesRequest {
   readonly service: string;
-  /** Instance ID to filter by. If empty, returns the departures of all instances. */
+  /** Instance ID to filter by. If empty, returns the deregistration records of all instances. */
   readonly id: string;
   readonly consistency: number;
   readonly minRevision: number;
@@ -270,7 +273,7 @@ export interface Departure {
   readonly id: string;
   /** Revision of the change that ended the registration. */
   readonly revision: number;
-  /** Time of the departure in Unix milliseconds, by the leader's clock. */
+  /** Time at which the instance was deregistered, in Unix milliseconds by the leader's clock. */
   readonly time: number;
   /**
    * Why the registration ended: closed, disconnected, expired, deregistered, revoked, restored or
@@ -295,7 +298,7 @@ export interface Departure {
 }
 
 export interface DeparturesResponse {
-  /** The departures, oldest first. */
+  /** The records of deregistered instances, oldest first. */
   readonly departures: readonly Departure[];
   readonly revision: number;
 }
@@ -316,8 +319,8 @@ export interface ServiceSummary {
    */
   readonly expected: number;
   /**
-   * Instance counts by state (this field and the next four). A suspect is counted only under
-   * `suspect`.
+   * Number of instances in state UP. In all per-state counts, a suspect (timed-out) instance is
+   * counted only under `suspect`.
    */
   readonly up: number;
   readonly starting: number;
@@ -500,8 +503,8 @@ export interface RegisterRequest {
   /** If true, the instance needs no session and stays registered until it is deregistered. */
   readonly static: boolean;
   /**
-   * Reserved. Unary calls that specify a session are rejected, and a stream uses its attached
-   * session.
+   * Reserved; leave unset. A unary call that specifies a session is rejected, and a request on a
+   * session stream always uses that stream's session.
    */
   readonly session: number;
   readonly secret: Uint8Array;
@@ -576,9 +579,12 @@ export interface Suspect {
    * `create_revision` and `ordinal` are 0 while it is not listed in the catalog.
    */
   readonly instance: Instance | undefined;
-  /** The source of the timeout: "session" (including leases and TTL checks) or "probe". */
+  /**
+   * The kind of liveness check that timed out: "session" (including leases and TTL checks) or
+   * "probe".
+   */
   readonly source: string;
-  /** True if the suspect is included in the instance lists returned to clients. */
+  /** True if this timed-out instance is included in the instance lists returned to clients. */
   readonly served: boolean;
   /** Time of the timeout in Unix milliseconds, by the leader's clock. */
   readonly timedOutAt: number;
@@ -589,7 +595,10 @@ export interface Suspect {
 }
 
 export interface SuspectsResponse {
-  /** The suspects, sorted by ID. Suspects that the caller may not read are omitted. */
+  /**
+   * The suspects (timed-out instances), sorted by ID. Those that the caller may not read are
+   * omitted.
+   */
   readonly suspects: readonly Suspect[];
   readonly revision: number;
   /** Cursor for the next page, or empty on the last page. */
@@ -604,7 +613,7 @@ export interface DropSuspectsRequest {
 
 export interface DropSuspectsResponse {
   readonly revision: number;
-  /** Number of suspects that were removed. */
+  /** Number of suspects (timed-out instances) that were removed. */
   readonly instances: number;
 }
 

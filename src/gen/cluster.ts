@@ -69,11 +69,9 @@ export interface Namespace {
   /** Number of nodes in the namespace, excluding its root. */
   readonly nodes: number;
   readonly sessions: number;
-  /**
-   * Node limit of the namespace, from the quota on its "/". Here and in `bytes_max`, 0 means
-   * unlimited.
-   */
+  /** Maximum number of nodes in the namespace, from the quota on its root path. 0 means unlimited. */
   readonly maxNodes: number;
+  /** Maximum number of bytes in the namespace, from the quota on its root path. 0 means unlimited. */
   readonly maxBytes: number;
 }
 
@@ -125,8 +123,8 @@ export interface StatusResponse {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   /**
-   * Number of sessions. This count, the next three and `connections` are 0 for callers outside the
-   * default namespace.
+   * Number of open sessions. Callers outside the default namespace get 0 for `sessions`, `watches`,
+   * `nodes`, `services` and `connections`.
    */
   readonly sessions: number;
   readonly watches: number;
@@ -174,17 +172,23 @@ export interface StatusResponse {
   /** Current time on the member's host, in Unix milliseconds. */
   readonly time: number;
   /**
-   * Number of requests served since startup. `longest_request_ms` is the highest latency in the
-   * last one to two minutes. Both fields and `cpu_ms` are 0 for callers without cluster-wide
-   * `operate` permission.
+   * Number of requests served since startup. 0 for callers without cluster-wide `operate`
+   * permission.
    */
   readonly requests: number;
+  /**
+   * Highest request latency in the last one to two minutes. 0 for callers without cluster-wide
+   * `operate` permission.
+   */
   readonly longestRequestMs: number;
-  /** CPU time used by the member's process, in milliseconds. */
+  /**
+   * CPU time used by the member's process, in milliseconds. 0 for callers without cluster-wide
+   * `operate` permission.
+   */
   readonly cpuMs: number;
   /**
-   * Number of client streams on this member. Standby connections have no stream. 0 for callers
-   * outside the default namespace.
+   * Number of clients with an open session stream on this member, which excludes idle standby
+   * connections. 0 for callers outside the default namespace.
    */
   readonly clients: number;
   /** Access control mode: open, report or enforce. */
@@ -305,13 +309,16 @@ export interface EventsRequest {
   /** Omits events that ended before this time, in Unix milliseconds. */
   readonly since: number;
   /**
-   * If set ("service/id"), returns only the bulk change in which this instance last left, listing
-   * only that instance.
+   * Instance to filter by, as "service/id". If set, the response has only the event for that
+   * instance's latest deregistration, and omits the other instances that left with it.
    */
   readonly instance: string;
 }
 
-/** An attribute value shared by some of the sampled instances of a bulk change. */
+/**
+ * An attribute value, such as a zone, shared by instances that registered or deregistered at about
+ * the same time.
+ */
 export interface CommonAttribute {
   /**
    * Attribute name: service, reason, zone, host, member (the member that their sessions were
@@ -344,8 +351,8 @@ export interface BulkChangeEvent {
    */
   readonly commonAttributes: readonly CommonAttribute[];
   /**
-   * True if the event was reconstructed from the departure records. Those retain only the latest
-   * departures of each service, so the count may be too low.
+   * True if the event was reconstructed from stored deregistration records. Only the latest records
+   * of each service are retained, so `count` may be too low.
    */
   readonly partial: boolean;
 }
@@ -420,8 +427,8 @@ export interface CallersResponse {
   readonly member: string;
   readonly callers: readonly Caller[];
   /**
-   * Client counts by state (this field and the next two), including clients omitted because of
-   * `limit`.
+   * Number of clients that are up to date. `current`, `behind` and `stale` also count clients
+   * omitted because of `limit`.
    */
   readonly current: number;
   readonly behind: number;
@@ -431,8 +438,9 @@ export interface CallersResponse {
 export type DiagnoseRequest = Readonly<Record<never, never>>;
 
 export interface DiagnoseResponse {
-  /** The Node.js version. `system` is the operating system version. */
+  /** The Node.js version. */
   readonly runtime: string;
+  /** The operating system version. */
   readonly system: string;
   readonly openFiles: number | undefined;
   readonly openFilesMax: number | undefined;

@@ -75,9 +75,15 @@ export interface OpenSessionResponse {
   readonly session: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** Attach epoch, incremented on each attach. Requests from an older attachment fail with MOVED. */
+  /**
+   * Counter that is incremented each time the session is attached to a connection. Requests from a
+   * previous connection fail with MOVED.
+   */
   readonly epoch: number;
-  /** Highest applied `seq` of the session. The client must resend all requests with a higher one. */
+  /**
+   * Sequence number (`seq`) of the session's last applied write. The client must resend all
+   * requests with a higher number.
+   */
   readonly lastSeq: number;
 }
 
@@ -94,7 +100,7 @@ export interface SessionInfo {
    */
   readonly detached: boolean;
   readonly lastSeq: number;
-  /** Revision of the session's latest attach or write. */
+  /** Revision at which the session last wrote or was attached to a connection. */
   readonly lastRevision: number;
   readonly nodes: number;
   readonly label: string;
@@ -195,7 +201,10 @@ export interface StreamOperation {
   readonly watch: WatchRequest | undefined;
   /** Cancels the watch with this ID. */
   readonly unwatch: number | undefined;
-  /** No-op that consumes its `seq`. Sent in place of a write that the client has abandoned. */
+  /**
+   * No-op sent in place of a write that the client has abandoned, so that the write sequence
+   * numbers (`seq`) have no gap.
+   */
   readonly skip: boolean | undefined;
   readonly getAcl: GetAclRequest | undefined;
   readonly setAcl: SetAclRequest | undefined;

@@ -78,11 +78,14 @@ export interface Stat {
   readonly ttlMs: number;
   /** Position among the nodes created by the same revision. */
   readonly ordinal: number;
-  /** The parent's `create_count` when this node was created. */
+  /**
+   * Creation order among siblings: the number of children ever created under the parent when this
+   * node was created.
+   */
   readonly sequence: number;
   /**
-   * Instance nodes only. Revision at which a registration last claimed the node; usable as a
-   * fencing token.
+   * For nodes that represent service instances: the revision at which a registration last claimed
+   * the instance ID. Usable as a fencing token.
    */
   readonly incarnation: number;
 }
@@ -144,8 +147,8 @@ export interface SetResponse {
   readonly stat: Stat | undefined;
   readonly revision: number;
   /**
-   * If the write set an instance to draining: how long to wait before deregistering it, so that all
-   * of its clients are notified first.
+   * If the write set an instance to DRAINING: milliseconds to wait before deregistering it, so that
+   * all of its clients are notified first.
    */
   readonly drainWaitMs: number;
 }
@@ -209,7 +212,10 @@ export interface NodeVersion {
   readonly time: number;
   /** The node's version when it had this value. */
   readonly version: number;
-  /** The writer: its self-reported name, followed by its authenticated identity or else its address. */
+  /**
+   * The client that wrote the value: its self-reported name, followed by its authenticated identity
+   * or else its address.
+   */
   readonly actor: string;
   readonly reason: string;
   readonly data: Uint8Array;
@@ -259,8 +265,9 @@ export interface QuotasRequest {
 
 export interface Quota {
   readonly path: string;
-  /** Maximum number of nodes in the subtree. Here and in `bytes_max`, 0 means unlimited. */
+  /** Maximum number of nodes in the subtree. 0 means unlimited. */
   readonly maxNodes: number;
+  /** Maximum data size of the subtree, in bytes. 0 means unlimited. */
   readonly maxBytes: number;
   /** Current number of nodes in the subtree, including its root. */
   readonly nodes: number;
@@ -351,8 +358,8 @@ export interface Guard {
 }
 
 /**
- * Raises a migrated node's counters to at least the values that it had in the source system. A
- * counter never decreases. The response is that of a Set.
+ * Raises the version and child counters of a node imported from another system (such as ZooKeeper)
+ * to at least their original values. A counter never decreases. The result is a SetResponse.
  */
 export interface AdvanceCountersRequest {
   readonly path: string;

@@ -43,7 +43,7 @@ export interface ModeRule {
 
 export interface RoleRule {
   readonly kind: 'role';
-  /** The role's grants, each in the form "VERB RESOURCE" (see `codec/grant.ts`). */
+  /** The role's grants, each in the form "VERB RESOURCE" (see `codec/rbac-grant.ts`). */
   readonly grants: readonly string[];
 }
 

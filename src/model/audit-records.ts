@@ -2,7 +2,7 @@
  * Audit record types: previous node values, deregistered instances (departures) and operator
  * actions. These records are replicated and bounded; the oldest are dropped first.
  */
-import type { MemberId, Revision, SessionId } from './ids.js';
+import type { MemberId, Revision, SessionId } from './id-types.js';
 import type { LeaveReason } from './instance.js';
 import type { AclEntry } from './node.js';
 

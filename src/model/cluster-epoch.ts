@@ -3,7 +3,7 @@
  * recovery. Revisions are comparable only within one epoch, so the epoch token accompanies every
  * revision that members send to clients.
  */
-import { asClusterId, type ClusterId } from './ids.js';
+import { asClusterId, type ClusterId } from './id-types.js';
 
 export interface ClusterEpoch {
   /** The cluster ID. It is generated at bootstrap and never changes. */

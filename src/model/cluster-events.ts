@@ -4,7 +4,7 @@
  */
 
 import type { DepartureReason } from './audit-records.js';
-import type { Revision } from './ids.js';
+import type { Revision } from './id-types.js';
 import type { LogLine } from './log-buffer.js';
 
 /**

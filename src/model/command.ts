@@ -5,9 +5,9 @@
  */
 import type { Rule, RuleKind } from './access.js';
 import type { ChangeAuthor } from './audit-records.js';
-import type { MemberId, Revision, SessionId, Term } from './ids.js';
+import type { RejectedOutcome } from './command-outcome.js';
+import type { MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
-import type { RejectedOutcome } from './outcome.js';
 
 /** An expected version that matches every node version. */
 export const ANY_VERSION = -1;
@@ -236,7 +236,7 @@ export interface SetSettings extends ChangeAuthor {
   readonly kind: 'setSettings';
   readonly service: string;
   /**
-   * The settings as JSON (`codec/settings.ts`). Empty data clears them, after which a service
+   * The settings as JSON (`codec/service-settings.ts`). Empty data clears them, after which a service
    * without instances may be reaped.
    */
   readonly data: Uint8Array;

@@ -2,7 +2,7 @@
  * Watch event types. A watch delivers one event per changed node, and delivers all events of a
  * revision together.
  */
-import type { Revision } from './ids.js';
+import type { Revision } from './id-types.js';
 import type { NodeStat, Override } from './node.js';
 
 /** The kind of change that a watch event reports for a node. */

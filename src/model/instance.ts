@@ -3,7 +3,7 @@
  * with the fields of Curator's x-discovery ServiceInstance plus Rollcall's own fields
  * (`codec/instance.ts`).
  */
-import type { Revision } from './ids.js';
+import type { Revision } from './id-types.js';
 import type { Override } from './node.js';
 
 /** The lifecycle state of an instance. Only UP instances receive new requests. */

@@ -1,5 +1,5 @@
 /** Types for tree nodes and their metadata, following ZooKeeper's data model and its full stat. */
-import type { Revision, SessionId } from './ids.js';
+import type { Revision, SessionId } from './id-types.js';
 
 /**
  * Sentinel for null node data, which ZooKeeper clients distinguish from empty data. Compare it by

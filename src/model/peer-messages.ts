@@ -1,10 +1,10 @@
 /**
  * All messages on the stream between two members: Raft messages, forwarded commands, session
- * reports, status and digests. They are encoded by `codec/peer.ts`, and one frame holds many
+ * reports, status and digests. They are encoded by `codec/peer-messages.ts`, and one frame holds many
  * messages.
  */
 import type { ClusterEpoch } from './cluster-epoch.js';
-import type { Index, MemberId, Revision, SessionId, Term } from './ids.js';
+import type { Index, MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';

@@ -5,7 +5,7 @@
  */
 
 import type { MembershipAuditAction } from './audit-records.js';
-import type { Index, MemberId, Term } from './ids.js';
+import type { Index, MemberId, Term } from './id-types.js';
 
 /**
  * The kind of entries in a log batch. A `command` batch holds opaque entries for the state machine.

@@ -1,8 +1,8 @@
 /**
  * Raft messages between members, as plain data. They may be lost, duplicated and reordered, and
- * each carries the sender's term. They are encoded by `codec/peer.ts`.
+ * each carries the sender's term. They are encoded by `codec/peer-messages.ts`.
  */
-import type { Index, MemberId, Term } from './ids.js';
+import type { Index, MemberId, Term } from './id-types.js';
 import type { LogBatch, SnapshotMeta } from './raft-log.js';
 
 interface RaftMessageHeader {

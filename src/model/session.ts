@@ -1,5 +1,5 @@
 /** Session details as reported to operators. */
-import type { MemberId, Revision, SessionId } from './ids.js';
+import type { MemberId, Revision, SessionId } from './id-types.js';
 
 export interface SessionInfo {
   readonly id: SessionId;
@@ -28,7 +28,7 @@ export interface SessionInfo {
 
 /**
  * Length of the 0xff prefix that marks the session of a TTL registration. Such a session stores a
- * name (`api/ttl-holder.ts`) in place of a secret's hash. Only one in 2^64 hashes has this prefix,
+ * name (`api/ttl-ownership.ts`) in place of a secret's hash. Only one in 2^64 hashes has this prefix,
  * so no client can attach to the session.
  */
 export const TTL_SESSION_PREFIX_BYTES = 8;

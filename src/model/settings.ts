@@ -1,6 +1,6 @@
 /**
  * Per-service settings that apply to all callers of the service. They are stored as JSON in the
- * node `/services/<service>` (`codec/settings.ts`) and share that node's version.
+ * node `/services/<service>` (`codec/service-settings.ts`) and share that node's version.
  */
 export interface ServiceSettings {
   /**

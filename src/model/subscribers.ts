@@ -2,7 +2,7 @@
  * Types that describe the clients that watch services through a member, and whether their views are
  * up to date.
  */
-import type { SessionId } from './ids.js';
+import type { SessionId } from './id-types.js';
 
 /**
  * How up to date a subscriber is. `current`: it receives every change immediately. `behind`: it

@@ -9,15 +9,15 @@ import type { TLSSocket } from 'node:tls';
 import { formatRemoteAddress } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
 import { CLIENT_HANDSHAKE_MS_MAX, HANDSHAKE_WAIT_MS_MAX } from '../model/limits.js';
-import { RejectionLogThrottle } from '../security/log-throttle.js';
+import { RejectionLogThrottle } from '../security/rejection-log-throttle.js';
 import { TlsAcceptor } from '../security/tls/acceptor.js';
 import { identifyTlsClient } from '../security/tls/client-identity.js';
 import {
   classifyClientCertificateError,
   describeInboundTlsError,
 } from '../security/tls/error-messages.js';
-import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/sniff.js';
-import type { ProtocolContext } from '../server/protocol.js';
+import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/protocol-sniffer.js';
+import type { ProtocolContext } from '../server/protocol-adapter.js';
 
 export interface AcceptedConnection {
   /**

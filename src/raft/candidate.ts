@@ -4,7 +4,7 @@
  * member starts a "fast campaign" after a small random delay instead of a full election timeout, at
  * most once per term. A candidate's own vote counts only once it is on disk.
  */
-import { asTerm, type MemberId } from '../model/ids.js';
+import { asTerm, type MemberId } from '../model/id-types.js';
 import type { TimeoutNow, VoteRequest, VoteResponse } from '../model/raft-messages.js';
 import { becomeLeader } from './leader.js';
 import { voteResult } from './membership.js';

@@ -5,7 +5,7 @@
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assertConfigurationReadable } from '../model/cluster-version.js';
-import { asIndex, type Index } from '../model/ids.js';
+import { asIndex, type Index } from '../model/id-types.js';
 import type { LogBatch } from '../model/raft-log.js';
 import type {
   Append,

@@ -4,7 +4,7 @@
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/id-types.js';
 import { quorumSize } from '../model/membership.js';
 import type { Configuration, EntryBatch, LogBatch } from '../model/raft-log.js';
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from '../model/raft-messages.js';
@@ -24,7 +24,7 @@ import {
   quorumValue,
 } from './membership.js';
 import { Progress } from './progress.js';
-import { ReadRounds } from './reads.js';
+import { ReadRounds } from './read-index.js';
 import {
   appendBatch,
   becomeFollower,

@@ -9,7 +9,7 @@
 
 import { encodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/id-types.js';
 import type {
   Configuration,
   EntryBatch,

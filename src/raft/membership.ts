@@ -8,7 +8,7 @@
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
-import type { Index, MemberId } from '../model/ids.js';
+import type { Index, MemberId } from '../model/id-types.js';
 import { quorumSize } from '../model/membership.js';
 import type { Configuration, LogBatch } from '../model/raft-log.js';
 

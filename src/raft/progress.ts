@@ -6,7 +6,7 @@
  *
  * Invariant: matchIndex < nextIndex.
  */
-import { asIndex, type Index, NO_INDEX } from '../model/ids.js';
+import { asIndex, type Index, NO_INDEX } from '../model/id-types.js';
 
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 

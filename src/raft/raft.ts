@@ -6,7 +6,7 @@
  * are untrusted and never cause a throw.
  */
 import { assert } from '../lib/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/id-types.js';
 import type {
   Configuration,
   EntryBatch,
@@ -23,7 +23,7 @@ import {
   tickElection,
   voteForSelf,
 } from './candidate.js';
-import { describeState } from './describe.js';
+import { describeState } from './debug-format.js';
 import {
   commitAnnouncedIndex,
   prepareFollower,

@@ -8,7 +8,7 @@
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
-import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../model/ids.js';
+import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../model/id-types.js';
 import { RAFT_APPEND_BYTES_MAX } from '../model/limits.js';
 import type { HardState, LogBatch, SnapshotMeta } from '../model/raft-log.js';
 import type { AppendResponse, RaftMessage, VoteRequest } from '../model/raft-messages.js';
@@ -20,7 +20,7 @@ import {
 import { RaftLog, Unstable } from './log.js';
 import { ConfigurationHistory } from './membership.js';
 import type { Progress } from './progress.js';
-import { ForwardedReads, type ReadRounds } from './reads.js';
+import { ForwardedReads, type ReadRounds } from './read-index.js';
 
 export interface Follower {
   readonly role: 'follower';

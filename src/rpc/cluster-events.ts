@@ -6,7 +6,7 @@ import type {
   CommonAttribute,
   LogLineEvent,
 } from '../model/cluster-events.js';
-import { asRevision } from '../model/ids.js';
+import { asRevision } from '../model/id-types.js';
 
 /**
  * Converts one cluster event. Returns an empty array for an event type that only newer members

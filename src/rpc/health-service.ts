@@ -6,7 +6,7 @@
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
 import { assert } from '../lib/assert.js';
-import { loadRoot } from './schema.js';
+import { loadRoot } from './protobuf-schema.js';
 
 const HEALTH_PROTO_FILE = 'grpc/health/v1/health.proto';
 const HEALTH_SERVICE_NAME = 'grpc.health.v1.Health';

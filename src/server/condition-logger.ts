@@ -3,15 +3,15 @@
  */
 
 import type { Clock, Logger } from '../lib/environment.js';
-import type { MemberId } from '../model/ids.js';
+import type { MemberId } from '../model/id-types.js';
 import { DISK_FREE_BYTES_LOW } from '../model/limits.js';
 import { quorumSize } from '../model/membership.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
-import { RejectionLogThrottle } from '../security/log-throttle.js';
+import { RejectionLogThrottle } from '../security/rejection-log-throttle.js';
 import type { AccessDenial } from './clients/read-authorizer.js';
-import type { Core } from './core.js';
 import type { DiskSpace } from './disk/disk-space.js';
-import type { Divergence } from './integrity/integrity.js';
+import type { Divergence } from './integrity/divergence-detection.js';
+import type { Core } from './member-core.js';
 import type { Peers } from './peers.js';
 
 interface ConditionLoggerDeps {

@@ -7,13 +7,13 @@ import { createHash, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatToken } from '../codec/token.js';
+import { formatToken } from '../codec/api-token.js';
 import type { Logger } from '../lib/environment.js';
 import { PRIVATE_FILE_MODE, restrictToOwner } from '../lib/fs/directories.js';
 import { OWNER_TOKEN } from '../model/access.js';
 import { RollcallError } from '../model/errors.js';
 import { createFileDisk } from '../storage/file-disk.js';
-import { type Identity, readIdentity } from '../storage/identity.js';
+import { type Identity, readIdentity } from '../storage/member-identity.js';
 import { describeDifference, type InitialMember } from '../transport/bootstrap.js';
 
 export type { InitialMember } from '../transport/bootstrap.js';

@@ -10,17 +10,17 @@ import { withTimeout } from '../lib/time/timeout.js';
 import { DEFAULT_CLUSTER_NAME } from '../model/cluster-epoch.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
-import type { MemberId } from '../model/ids.js';
+import type { MemberId } from '../model/id-types.js';
 import type { BufferingLogger } from '../model/log-buffer.js';
 import { rejectedResponse } from '../model/membership.js';
 import { normalizeNamespace } from '../model/namespace.js';
 import type { PeerAuthMode } from '../model/peer-messages.js';
 import type { JoinSecret } from '../security/auth/join-secret.js';
-import { RejectionLogThrottle } from '../security/log-throttle.js';
+import { RejectionLogThrottle } from '../security/rejection-log-throttle.js';
 import type { TlsMode } from '../security/tls/acceptor.js';
-import type { CredentialReloader } from '../security/tls/reloader.js';
-import { generateMemberId, NO_MEMBERS } from '../storage/identity.js';
-import { createCryptoRandom, type MemberStorage, openStorage } from '../storage/open.js';
+import type { CredentialReloader } from '../security/tls/certificate-reloader.js';
+import { generateMemberId, NO_MEMBERS } from '../storage/member-identity.js';
+import { createCryptoRandom, type MemberStorage, openStorage } from '../storage/open-storage.js';
 import { isMemberRunning } from '../transport/bootstrap.js';
 import { joinCluster } from '../transport/joining.js';
 import { PeerAuthenticator } from '../transport/peer-auth.js';
@@ -36,9 +36,10 @@ import {
 } from './data-dir.js';
 import { createSelfCheck } from './diagnostics/self-check.js';
 import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
-import { Fenced, FencingLimit } from './integrity/integrity.js';
+import { Fenced, FencingLimit } from './integrity/divergence-detection.js';
 import { type AssembledMember, assembleMember } from './member.js';
-import { epochSupersededError } from './membership/plan.js';
+import type { Service } from './member-api.js';
+import { epochSupersededError } from './membership/membership-planner.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
 import { createSnapshotReader } from './metrics/scrape-snapshot.js';
 import { placeholderStatus } from './peers.js';
@@ -47,9 +48,8 @@ import {
   type ProtocolServer,
   type ProtocolServerConfig,
   scopeToNamespace,
-} from './protocol.js';
-import type { Service } from './service.js';
-import { DEFAULT_TUNING, type Tuning } from './tuning.js';
+} from './protocol-adapter.js';
+import { DEFAULT_TUNING, type Tuning } from './tuning-parameters.js';
 
 /**
  * Handle of a running member. `service` and `protocolServers` belong to the current boot and change

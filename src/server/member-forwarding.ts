@@ -14,7 +14,7 @@ import type {
   ForwardingCaller,
   MemberForwarding,
   MemberView,
-} from './service.js';
+} from './member-api.js';
 
 interface MemberForwarderDeps {
   /** Name of this member. */

@@ -9,30 +9,24 @@ import type { Logger, Random, Time } from '../lib/environment.js';
 import { sleep, startTimer } from '../lib/time/timeout.js';
 import { type ClusterEpoch, DEFAULT_CLUSTER_NAME } from '../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
-import type { MemberId } from '../model/ids.js';
+import type { MemberId } from '../model/id-types.js';
 import { qualifyName, resolveNamespaceRoot } from '../model/namespace.js';
 import type { PeerMessage, RememberedProgress } from '../model/peer-messages.js';
 import type { Configuration } from '../model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../raft/raft.js';
-import type { MemberStorage } from '../storage/open.js';
+import type { MemberStorage } from '../storage/open-storage.js';
 import type { LogStore } from '../storage/wal.js';
 import type { CheckpointRequest, Transport, TransportHandler } from '../transport/transport.js';
-import { listSubscribers } from './clients/subscribers.js';
+import { listSubscribers } from './clients/subscriber-status.js';
 import { createConditionLogger } from './condition-logger.js';
 import { ConnectionLimiter } from './connection-limiter.js';
-import { Core, type CoreOptions, type Effects, type Persist } from './core.js';
 import type { DiskSpace } from './disk/disk-space.js';
-import { watchLogDisk } from './disk/log-disk.js';
-import { describeDigestMismatch, detectLostWrites, recordFencing } from './integrity/integrity.js';
-import { MemberForwarder } from './member-forwarding.js';
-import { epochSupersededError, formatRemovedMessage } from './membership/plan.js';
-import { streamBackupBlocks } from './replica/backup.js';
-import { Checkpointer } from './replica/checkpointer.js';
+import { watchLogDisk } from './disk/log-disk-monitor.js';
 import {
-  CheckpointInstaller,
-  type InstalledCheckpoint,
-  recoverMember,
-} from './replica/recovery.js';
+  describeDigestMismatch,
+  detectLostWrites,
+  recordFencing,
+} from './integrity/divergence-detection.js';
 import type {
   Attachment,
   AttachOptions,
@@ -41,7 +35,17 @@ import type {
   Service,
   ServiceStatus,
   Sink,
-} from './service.js';
+} from './member-api.js';
+import { Core, type CoreOptions, type Effects, type Persist } from './member-core.js';
+import { MemberForwarder } from './member-forwarding.js';
+import { epochSupersededError, formatRemovedMessage } from './membership/membership-planner.js';
+import { streamBackupBlocks } from './replica/backup-stream.js';
+import { Checkpointer } from './replica/checkpointer.js';
+import {
+  CheckpointInstaller,
+  type InstalledCheckpoint,
+  recoverMember,
+} from './replica/startup-recovery.js';
 
 interface MemberDeps {
   readonly log: LogStore;

@@ -5,7 +5,14 @@
 
 import type { Clock } from '../lib/environment.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
-import { asIndex, type Index, type MemberId, NO_INDEX, NO_TERM, type Term } from '../model/ids.js';
+import {
+  asIndex,
+  type Index,
+  type MemberId,
+  NO_INDEX,
+  NO_TERM,
+  type Term,
+} from '../model/id-types.js';
 import { DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
 import type {
   MemberStatus,
@@ -17,7 +24,7 @@ import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import type { Raft } from '../raft/raft.js';
 import { DRAIN_WAIT_MS_MAX, POLLED_SERVICES_REPORTED_MAX } from './limits.js';
-import type { PollerTracker } from './service.js';
+import type { PollerTracker } from './member-api.js';
 
 interface ReceivedStatus {
   readonly status: MemberStatus;

@@ -6,10 +6,10 @@
  * identities exactly.
  */
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../lib/net/address.js';
-import type { Revision } from '../model/ids.js';
+import type { RejectedOutcome } from '../model/command-outcome.js';
+import type { Revision } from '../model/id-types.js';
 import { ACL_ENTRIES_MAX } from '../model/limits.js';
 import { type AclEntry, ADMIN, READ } from '../model/node.js';
-import type { RejectedOutcome } from '../model/outcome.js';
 
 interface CompiledAclEntry {
   readonly permissions: number;

@@ -9,6 +9,7 @@ import type { MutableNodeStat } from '../codec/node-row.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
 import { type AuditAction, type ChangeAuthor, NO_AUTHOR } from '../model/audit-records.js';
 import type { AdvanceCounters, Envelope } from '../model/command.js';
+import type { DoneOutcome, RejectedOutcome } from '../model/command-outcome.js';
 import type { RejectionCode } from '../model/errors.js';
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import {
@@ -18,10 +19,9 @@ import {
   type Revision,
   type SessionId,
   type Term,
-} from '../model/ids.js';
+} from '../model/id-types.js';
 import { extractNamespaceRoot, qualifyName, toNamespaceRoot } from '../model/namespace.js';
 import { type AclEntry, NODE_VERSION_MAX, type NodeKind, type NodeStat } from '../model/node.js';
-import type { DoneOutcome, RejectedOutcome } from '../model/outcome.js';
 import { type AccessList, isAllowedByAcl, isAllowedByEntries, OPEN_ACCESS } from './acl.js';
 import {
   buildDepartureDetails,
@@ -30,12 +30,12 @@ import {
   keepLatestPerService,
   type PendingDeparture,
   withTokenExpiry,
-} from './departures.js';
+} from './departed-instances.js';
 import { NodeEvent } from './node-event.js';
-import { isInstance, isVacant, NodeRecord } from './nodes.js';
-import { hasAuthor, isSameData, wasWrittenBy } from './row-store.js';
+import { hasAuthor, isSameData, wasWrittenBy } from './node-row-allocator.js';
+import { isInstance, isVacant, NodeRecord } from './node-table.js';
 import type { SessionRecord } from './sessions.js';
-import { EMPTY_CONTENT, EMPTY_ROOT, type TreeState } from './tables.js';
+import { EMPTY_CONTENT, EMPTY_ROOT, type TreeState } from './state-tables.js';
 import { type ReplacedValue, wasValueStable } from './value-history.js';
 
 export type SessionEndCause = 'close' | 'expiry' | 'grace' | 'revoke' | 'denied';
@@ -158,7 +158,7 @@ export class ApplyContext {
 
   /**
    * Returns the node at a path. Returns undefined if it does not exist, or if it is a timed-out
-   * instance that is hidden from the requesting client (`hidden.ts`).
+   * instance that is hidden from the requesting client (`hidden-nodes.ts`).
    */
   find(path: string): NodeRecord | undefined {
     const node = this.state.nodes.get(path);

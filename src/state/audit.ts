@@ -8,11 +8,11 @@
  * checkpoint must evict the same entries as all other members.
  */
 
-import type { AuditRow } from '../codec/row.js';
+import type { AuditRow } from '../codec/checkpoint-row.js';
 import { countBefore } from '../lib/collections/binary-search.js';
 import { parseActorIdentity } from '../model/access.js';
 import { type AuditEntry, SECURITY_CRITICAL_ACTIONS } from '../model/audit-records.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import { AUDIT_ENTRIES_RESERVED } from '../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';

@@ -3,9 +3,9 @@
  * digest of all rows. `DirtyTracker` owns the bookkeeping fields on each record.
  */
 import { ByteWriter } from '../codec/byte-buffer.js';
-import { type Row, type StateRow, writeRowKey, writeRowValue } from '../codec/row.js';
+import { type Row, type StateRow, writeRowKey, writeRowValue } from '../codec/checkpoint-row.js';
 import { assert } from '../lib/assert.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import { CHECKPOINT_SLICE_BYTES_MAX } from './limits.js';
 
 /**

@@ -4,7 +4,7 @@
  * every event above `compactRevision` is retained.
  */
 import type { EventBatch, TreeEvent } from '../model/event.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX } from '../model/limits.js';
 import { EventRing } from './event-ring.js';
 

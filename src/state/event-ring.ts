@@ -4,9 +4,9 @@
  * those are recreated on demand.
  */
 import type { Cause, EventBatch, EventType } from '../model/event.js';
-import { asRevision, type Revision } from '../model/ids.js';
+import { asRevision, type Revision } from '../model/id-types.js';
 import { NodeEvent } from './node-event.js';
-import { NO_DATA } from './row-store.js';
+import { NO_DATA } from './node-row-allocator.js';
 
 const TYPE_CODES: Readonly<Record<EventType, number>> = {
   created: 0,

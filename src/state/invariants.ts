@@ -1,6 +1,6 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 import { assert } from '../lib/assert.js';
-import { NO_SESSION } from '../model/ids.js';
+import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
 import { isWithin } from '../model/path.js';
@@ -14,11 +14,11 @@ import {
   VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
 } from './limits.js';
-import type { NodeRecord, NodeTable } from './nodes.js';
+import { bytesInSlab, type Slab } from './node-row-allocator.js';
+import type { NodeRecord, NodeTable } from './node-table.js';
 import type { QuotaRecord } from './quotas.js';
-import { bytesInSlab, type Slab } from './row-store.js';
 import { SessionRecord } from './sessions.js';
-import type { TreeState } from './tables.js';
+import type { TreeState } from './state-tables.js';
 import type { ValueHistory } from './value-history.js';
 
 export function checkState(state: TreeState): void {

@@ -3,9 +3,9 @@
  * only on access, because most events are never read.
  */
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
-import type { Revision } from '../model/ids.js';
+import type { Revision } from '../model/id-types.js';
 import type { NodeStat, Override } from '../model/node.js';
-import { readRowData, readRowStat, type StoredRow } from './row-store.js';
+import { readRowData, readRowStat, type StoredRow } from './node-row-allocator.js';
 
 export interface NodeSnapshot extends StoredRow {
   readonly path: string;

@@ -1,19 +1,19 @@
 /**
  * Placeholder sessions: sessions without a client, which own instances that stay in the catalog
  * after their real session has ended. They are created after a restore from backup, and when a
- * timed-out instance may still be alive (`suspects.ts`). An instance that registers again moves to
+ * timed-out instance may still be alive (`suspect-instances.ts`). An instance that registers again moves to
  * its new session.
  */
 import { markAsSuspect } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
 import type { Cause } from '../model/event.js';
-import { asMemberId, NO_SESSION, type SessionId } from '../model/ids.js';
+import { asMemberId, NO_SESSION, type SessionId } from '../model/id-types.js';
 import { RESTORED_SESSION_MS, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { comparePaths } from '../model/path.js';
 import { ApplyContext } from './apply-context.js';
-import { isInstance, type NodeRecord } from './nodes.js';
+import { isInstance, type NodeRecord } from './node-table.js';
 import { type PlaceholderKind, placeholderSecretHash, SessionRecord } from './sessions.js';
-import type { TreeState } from './tables.js';
+import type { TreeState } from './state-tables.js';
 
 const PLACEHOLDER_LABELS: Readonly<Record<PlaceholderKind, string>> = {
   restore: 'was restored from a backup',

@@ -4,13 +4,13 @@
  * Without any quotas, this code adds no overhead. Invariant: a quota's usage equals the result of
  * walking its subtree.
  */
-import type { QuotaRow } from '../codec/row.js';
+import type { QuotaRow } from '../codec/checkpoint-row.js';
 import type { QuotaLimits, QuotaUsage } from '../model/node.js';
 import { compareNames, isWithin, parentPath } from '../model/path.js';
 import { type DirtyTracker, RetainedRow } from './dirty-tracking.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from './limits.js';
-import type { NodeRecord } from './nodes.js';
-import { PathTable } from './path-table.js';
+import type { NodeRecord } from './node-table.js';
+import { PathTable } from './path-keyed-table.js';
 
 /** Maximum path length for which quotas are found by looking up each ancestor. */
 const ANCESTOR_LOOKUP_PATH_LENGTH_MAX = 128;

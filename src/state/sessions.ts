@@ -11,15 +11,15 @@ import {
   type StoredOutcome,
   writeSessionHeader,
   writeStoredOutcome,
-} from '../codec/row.js';
+} from '../codec/checkpoint-row.js';
 import { assert } from '../lib/assert.js';
 import { Fifo } from '../lib/collections/queue.js';
-import type { MemberId, Revision, SessionId } from '../model/ids.js';
+import type { Outcome } from '../model/command-outcome.js';
+import type { MemberId, Revision, SessionId } from '../model/id-types.js';
 import { SESSION_WINDOW_SEQS_MAX } from '../model/limits.js';
-import type { Outcome } from '../model/outcome.js';
 import { PlainRow, type RowHasher } from './dirty-tracking.js';
 import { SESSION_WINDOW_BYTES_MAX } from './limits.js';
-import type { NodeRecord } from './nodes.js';
+import type { NodeRecord } from './node-table.js';
 
 interface WindowEntry extends StoredOutcome {
   readonly bytes: number;

@@ -17,29 +17,33 @@ import type {
   Transact,
   TransactOperation,
 } from '../model/command.js';
+import type {
+  ApplyResult as CommandResult,
+  Outcome,
+  RejectedOutcome,
+} from '../model/command-outcome.js';
 import type { TreeEvent } from '../model/event.js';
-import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/ids.js';
+import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-types.js';
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import type { Override } from '../model/node.js';
-import type { ApplyResult as CommandResult, Outcome, RejectedOutcome } from '../model/outcome.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
 import { applyBody, authorizeCommand } from './commands/apply.js';
-import { checkRegistration } from './commands/catalog.js';
-import { endObsoleteSuspects } from './commands/suspects.js';
-import type { PendingDeparture } from './departures.js';
+import { checkRegistration } from './commands/instance-registration.js';
+import { endObsoleteSuspects } from './commands/suspect-instances.js';
+import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
-import { StateLoader } from './load.js';
 import { endAllSessions } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
-import { TreeState } from './tables.js';
-import { TreeView } from './view.js';
+import { StateLoader } from './state-loader.js';
+import { TreeView } from './state-queries.js';
+import { TreeState } from './state-tables.js';
 
 export type { SessionChange } from './apply-context.js';
-export type { Reapable, SettingsView } from './view.js';
+export type { Reapable, SettingsView } from './state-queries.js';
 
 export interface ApplyResult {
   /**

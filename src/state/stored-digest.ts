@@ -2,7 +2,7 @@
  * Computes a state digest by streaming over encoded rows, without building the state. The result
  * must equal `Tree.digest` after loading the same rows.
  */
-import { decodeRow, isNodeRow } from '../codec/row.js';
+import { decodeRow, isNodeRow } from '../codec/checkpoint-row.js';
 import { Digest } from './dirty-tracking.js';
 import { SessionRecord } from './sessions.js';
 

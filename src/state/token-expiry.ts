@@ -5,7 +5,7 @@
 import { EXPIRY_WARNING_MS, type ExpiringToken, type TokenRule } from '../model/access.js';
 import { toNamespaceName } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
-import type { TreeState } from './tables.js';
+import type { TreeState } from './state-tables.js';
 
 const DAY_MS = 86_400_000;
 /** Tokens with at most this TTL are usually created for a single job and are meant to expire. */

@@ -15,7 +15,7 @@ import {
   type ValueHistoryRow,
   writeValueHistoryHeader,
   writeValueHistoryKey,
-} from '../codec/row.js';
+} from '../codec/checkpoint-row.js';
 import { countBefore } from '../lib/collections/binary-search.js';
 import { type HeapItem, IndexedHeap } from '../lib/collections/indexed-heap.js';
 import {
@@ -25,7 +25,7 @@ import {
   type NodeVersion,
   type Replacement,
 } from '../model/audit-records.js';
-import { NO_INDEX, type Revision } from '../model/ids.js';
+import { NO_INDEX, type Revision } from '../model/id-types.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import type { AclEntry } from '../model/node.js';
 import { compareNames, ROOT } from '../model/path.js';
@@ -51,7 +51,7 @@ import {
   type Slab,
   type StoredRow,
   writeStoredRow,
-} from './row-store.js';
+} from './node-row-allocator.js';
 
 /** The revision and time of a change that replaced values. */
 type ReplacingChange = Pick<ValueHistoryMetadata, 'revision' | 'time'>;

@@ -6,6 +6,7 @@
  */
 import { assert } from '../lib/assert.js';
 import type { Disk } from '../lib/environment.js';
+import { getStringField, readStoredJson, writeStoredJson } from './checksummed-json-file.js';
 import {
   type CheckpointMeta,
   type Row,
@@ -15,7 +16,6 @@ import {
   type StateDatabases,
   type StateView,
 } from './state-database.js';
-import { getStringField, readStoredJson, writeStoredJson } from './stored-json.js';
 
 export type { CheckpointMeta, Row, RowPage } from './state-database.js';
 

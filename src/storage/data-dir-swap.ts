@@ -11,7 +11,7 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
 import { PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
-import { lockDirectory } from './lock.js';
+import { lockDirectory } from './data-dir-lock.js';
 
 /** Prefix of the subdirectory that holds the complete new data while the old data is moved out. */
 const STAGED_PREFIX = 'next-';

@@ -10,7 +10,7 @@ import type { BatchOperation, Level } from 'level';
 import { assert } from '../lib/assert.js';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
-import { verifyLevelFiles } from './level/verify.js';
+import { verifyLevelFiles } from './level/verify-checksums.js';
 import {
   type CheckpointMeta,
   decodeStoredMeta,

@@ -8,7 +8,7 @@
 import { ByteWriter } from '../codec/byte-buffer.js';
 import { assert } from '../lib/assert.js';
 import type { Clock, Disk, Random, Time } from '../lib/environment.js';
-import type { ClusterId, Index, MemberId } from '../model/ids.js';
+import type { ClusterId, Index, MemberId } from '../model/id-types.js';
 import { LOG_FRAME_BYTES_MAX, LOG_SEGMENT_BYTES } from '../model/limits.js';
 import type {
   Configuration,
@@ -17,12 +17,6 @@ import type {
   LogWrite,
   SnapshotMeta,
 } from '../model/raft-log.js';
-import {
-  type LogExtent,
-  type LogPosition,
-  type Operation,
-  writeOperation,
-} from './log/operation.js';
 import {
   type ClosedSegment,
   type RecoveredLog as LogRecovery,
@@ -38,6 +32,12 @@ import {
   type SegmentWriter,
   segmentName,
 } from './log/segment.js';
+import {
+  type LogExtent,
+  type LogPosition,
+  type Operation,
+  writeOperation,
+} from './log/wal-operations.js';
 
 export interface RecoveredLog {
   readonly hardState: HardState;

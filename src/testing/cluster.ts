@@ -10,12 +10,12 @@ import { realTimers } from '../lib/time/system-clock.js';
 import { validateOptionNames } from '../model/check-options.js';
 import { initialEpoch } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
-import { generateMemberId } from '../storage/identity.js';
-import { createCryptoRandom } from '../storage/open.js';
+import { generateMemberId } from '../storage/member-identity.js';
+import { createCryptoRandom } from '../storage/open-storage.js';
 import { computeClusterId } from '../transport/bootstrap.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../transport/memory-network.js';
 import { FakeProcess } from './fake-process.js';
-import { type ClusterPlan, MemoryMember, TEST_TUNING } from './member.js';
+import { type ClusterPlan, MemoryMember, TEST_TUNING } from './memory-member.js';
 
 /** Options for `startTestCluster`. */
 export interface TestClusterOptions {

@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { PEER_PROTOCOL_VERSION } from '../codec/peer.js';
+import { PEER_PROTOCOL_VERSION } from '../codec/peer-messages.js';
 import { exponentialDelayMs } from '../lib/backoff.js';
 import type { Logger } from '../lib/environment.js';
 import { formatHostPort } from '../lib/net/address.js';
@@ -20,9 +20,9 @@ import {
 } from '../model/cluster-epoch.js';
 import { MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
 import { RollcallError } from '../model/errors.js';
-import { asClusterId, asMemberId, type ClusterId, type MemberId } from '../model/ids.js';
+import { asClusterId, asMemberId, type ClusterId, type MemberId } from '../model/id-types.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
-import { resolveAllHostPorts } from './address.js';
+import { resolveAllHostPorts } from './address-resolution.js';
 import {
   type BootstrapMessage,
   callPeerOnce,
@@ -32,7 +32,7 @@ import {
   isUnauthenticated,
   PEER_SERVICE,
   type PeerUnaryCall,
-} from './grpc/service.js';
+} from './grpc/peer-service.js';
 import type { PeerAuthenticator } from './peer-auth.js';
 
 export interface BootstrapOptions {

@@ -22,10 +22,10 @@ import {
   isSameEpoch,
 } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
-import { asMemberId } from '../model/ids.js';
+import { asMemberId } from '../model/id-types.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { validateMemberIdentity } from '../security/tls/uri-identity.js';
-import { resolveAllHostPorts } from './address.js';
+import { resolveAllHostPorts } from './address-resolution.js';
 import {
   callPeerOnce,
   fromEpochMessage,
@@ -34,7 +34,7 @@ import {
   type JoinResponseMessage,
   PEER_SERVICE,
   toEpochMessage,
-} from './grpc/service.js';
+} from './grpc/peer-service.js';
 import type { PeerAuthenticator } from './peer-auth.js';
 import type { TransportHandler } from './transport.js';
 

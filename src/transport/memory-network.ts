@@ -4,12 +4,12 @@
  * demand. Time advances only through the injected `schedule`, so the same calls and policy produce
  * the same run.
  */
-import { decodePeerMessages, PEER_PROTOCOL_VERSION } from '../codec/peer.js';
+import { decodePeerMessages, PEER_PROTOCOL_VERSION } from '../codec/peer-messages.js';
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
 import { type ClusterEpoch, isLaterEpoch } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
-import type { MemberId } from '../model/ids.js';
+import type { MemberId } from '../model/id-types.js';
 import type { ForwardedRequest, PeerMessage } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { PEER_FRAME_BYTES_MAX } from './limits.js';

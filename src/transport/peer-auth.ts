@@ -11,7 +11,7 @@ import { connect, TLSSocket } from 'node:tls';
 import { ByteWriter, decodeWith } from '../codec/byte-buffer.js';
 import { formatRemoteAddress } from '../lib/net/address.js';
 import { startResponseTimeout } from '../lib/time/system-clock.js';
-import { asMemberId, type MemberId } from '../model/ids.js';
+import { asMemberId, type MemberId } from '../model/id-types.js';
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { JoinSecret } from '../security/auth/join-secret.js';
 import {

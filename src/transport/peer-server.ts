@@ -18,9 +18,9 @@ import {
 } from '@grpc/grpc-js';
 import { extractHost, formatRemoteAddress, parseHostPort } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
-import type { MemberId } from '../model/ids.js';
-import { type BoundListener, listenOnAll } from '../rpc/listen.js';
-import * as sniff from '../security/tls/sniff.js';
+import type { MemberId } from '../model/id-types.js';
+import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
+import * as sniff from '../security/tls/protocol-sniffer.js';
 import {
   type BootstrapMessage,
   COMMON_OPTIONS,
@@ -30,7 +30,7 @@ import {
   type JoinMessage,
   type JoinResponseMessage,
   PEER_SERVICE,
-} from './grpc/service.js';
+} from './grpc/peer-service.js';
 import { PEER_CONNECTIONS_MAX, PEER_REQUEST_BYTES_MAX, PEER_STREAMS_MAX } from './limits.js';
 import { rejectConnection } from './link/connection.js';
 import { PREFACE, peekFirstFrameKind } from './link/frame.js';

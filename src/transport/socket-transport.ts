@@ -8,17 +8,17 @@ import { createHmac, randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ServiceError, type sendUnaryData, status } from '@grpc/grpc-js';
-import { PEER_PROTOCOL_VERSION } from '../codec/peer.js';
+import { PEER_PROTOCOL_VERSION } from '../codec/peer-messages.js';
 import { assert } from '../lib/assert.js';
 import type { Logger } from '../lib/environment.js';
 import { type ClusterEpoch, DEFAULT_CLUSTER_NAME, isSameEpoch } from '../model/cluster-epoch.js';
 import { MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
 import { RollcallError } from '../model/errors.js';
-import { asMemberId, type MemberId } from '../model/ids.js';
+import { asMemberId, type MemberId } from '../model/id-types.js';
 import type { ForwardedRequest, PeerHello, PeerMessage } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
-import { type RejectedPeer, RejectionLogThrottle } from '../security/log-throttle.js';
-import { resolveHostPort } from './address.js';
+import { type RejectedPeer, RejectionLogThrottle } from '../security/rejection-log-throttle.js';
+import { resolveHostPort } from './address-resolution.js';
 import {
   type BootstrapOptions,
   ClusterBootstrap,
@@ -35,7 +35,7 @@ import {
   handleForwardedRequest,
   type JoinResponseMessage,
   serveChunks,
-} from './grpc/service.js';
+} from './grpc/peer-service.js';
 import { handleJoinRequest } from './joining.js';
 import { rejectConnection } from './link/connection.js';
 import { InboundLink } from './link/inbound.js';

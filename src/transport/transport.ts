@@ -5,14 +5,14 @@
  * and by `memory-network.ts` for the simulator.
  */
 import { ByteWriter } from '../codec/byte-buffer.js';
-import { encodePeerMessage, estimateBytes } from '../codec/peer.js';
+import { encodePeerMessage, estimateBytes } from '../codec/peer-messages.js';
 import {
   type ClusterEpoch,
   formatEpochToken,
   isLaterEpoch,
   isSameEpoch,
 } from '../model/cluster-epoch.js';
-import type { Index, MemberId, Term } from '../model/ids.js';
+import type { Index, MemberId, Term } from '../model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type {
   ForwardedRequest,

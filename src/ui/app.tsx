@@ -3,19 +3,19 @@
  * current, and any errors that block actions.
  */
 import { useLayoutEffect } from 'preact/hooks';
-import { Tabs, TopBar } from './bar.js';
-import { ClusterPage } from './cluster.js';
+import { ClusterPage } from './cluster-page.js';
 import { ActiveConfirmDialog } from './confirm-dialog.js';
 import { ErrorBanners } from './error-banners.js';
-import { EventsPage } from './events.js';
-import { SearchPage } from './find.js';
-import { issueCount, OverviewPage } from './overview.js';
+import { EventsPage } from './events-page.js';
+import { TreePage } from './node-browser-page.js';
+import { issueCount, OverviewPage } from './overview-page.js';
 import { currentRoute, type Page } from './router.js';
-import { ServicePage } from './service.js';
-import { ServicesPage } from './services.js';
+import { SearchPage } from './search-page.js';
+import { ServicePage } from './service-detail-page.js';
+import { ServicesPage } from './service-list-page.js';
 import { SignIn } from './sign-in.js';
 import { ToastList } from './toasts.js';
-import { TreePage } from './tree.js';
+import { Tabs, TopBar } from './top-bar.js';
 import { canAct, frame, isLive, viewError } from './view-feed.js';
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {

@@ -4,7 +4,7 @@
  */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { formatCount } from './numbers.js';
+import { formatCount } from './number-format.js';
 
 interface Line {
   readonly number: number;

@@ -5,14 +5,14 @@
 
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { asSentence } from '../format/sentence.js';
+import { asSentence } from '../format/sentence-case.js';
 import type { ApiError } from './api-client.js';
-import { clock, formatDuration, memberClock } from './clock.js';
-import { Command } from './commands.js';
+import { Command } from './cli-command.js';
 import { loadPreference, savePreference } from './local-storage.js';
 import { currentRoute } from './router.js';
 import { Icon } from './status-icons.js';
-import { Moment } from './times.js';
+import { Moment } from './time-display.js';
+import { clock, formatDuration, memberClock } from './time-format.js';
 import { frame, isLive, lastContactTime, retryAt, retryNow, viewError } from './view-feed.js';
 
 export function ErrorBanners() {

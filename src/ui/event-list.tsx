@@ -2,10 +2,10 @@
 import { useRef } from 'preact/hooks';
 import type { EventRow } from '../model/ui-views.js';
 import { formatActor } from './actor-name.js';
-import { formatDay, formatTimeOfDay, memberClock, zone } from './clock.js';
 import { routeToHref } from './router.js';
 import { useStableList } from './stable-list.js';
 import { Icon, type IconName } from './status-icons.js';
+import { formatDay, formatTimeOfDay, memberClock, zone } from './time-format.js';
 
 const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   joined: 'up',

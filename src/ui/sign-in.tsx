@@ -1,7 +1,7 @@
 /** The sign-in form. The URL does not change, so the requested page opens after sign-in. */
 import { useSignal } from '@preact/signals';
 import { request } from './api-client.js';
-import { Command } from './commands.js';
+import { Command } from './cli-command.js';
 import { storeSessionKey } from './session-keys.js';
 import { frame, retryNow, viewError } from './view-feed.js';
 

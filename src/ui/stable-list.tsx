@@ -5,7 +5,7 @@
  */
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { clock, now } from './clock.js';
+import { clock, now } from './time-format.js';
 
 const POINTER_IDLE_MS = 10_000;
 

@@ -6,7 +6,7 @@ import { describeSize } from '../format/units.js';
 import { UI_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
 import { ApiError, request } from './api-client.js';
-import { formatCommand } from './commands.js';
+import { formatCommand } from './cli-command.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
 import {
   areBytesEqual,
@@ -19,15 +19,15 @@ import {
   parseExport,
   toExportLine,
 } from './export-format.js';
-import { formatCount, formatInteger } from './numbers.js';
-import { showToast, type Toast } from './toasts.js';
 import {
   nodeApiPath,
   ReplacementPreview,
   saveFile,
   splitPath,
   writeValue,
-} from './value-actions.js';
+} from './node-actions.js';
+import { formatCount, formatInteger } from './number-format.js';
+import { showToast, type Toast } from './toasts.js';
 import { decodeUtf8 } from './value-text.js';
 import { frame } from './view-feed.js';
 

@@ -6,9 +6,9 @@
 import { computed, effect, signal } from '@preact/signals';
 import type { ViewMetadata, Views } from '../model/ui-views.js';
 import { ApiError, request } from './api-client.js';
-import { clock, memberClock, now, setMemberTime } from './clock.js';
 import { EventReader } from './event-stream.js';
 import { currentRoute, type Query, withQuery } from './router.js';
+import { clock, memberClock, now, setMemberTime } from './time-format.js';
 
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];

@@ -9,7 +9,7 @@ import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { MEMBER_ENVIRONMENT } from '../../dist/cli/member/process.js';
+import { MEMBER_ENVIRONMENT } from '../../dist/cli/member/process-tuning.js';
 import { root } from '../../scripts/staleness.mjs';
 import { endEverything, endOnSignals, freePorts, makeTempDir, start, until } from './processes.mjs';
 import { takeLongestPauseMs } from './systems/rollcall.mjs';

@@ -4,14 +4,14 @@
  * Usage: npm run build && node test/bench/decode-instance.mjs
  */
 
-import { applySpecDefaults } from '../../dist/catalog/spec.js';
+import { applySpecDefaults } from '../../dist/catalog/registration-spec.js';
 import {
   decodeHostPort,
   decodeInstance,
   encodeInstance,
   instancePath,
 } from '../../dist/codec/instance.js';
-import { fromStatMessage } from '../../dist/rpc/convert.js';
+import { fromStatMessage } from '../../dist/rpc/proto-conversions.js';
 import { median } from './summary.mjs';
 
 const RATIO_MAX = 4;

@@ -4,7 +4,7 @@
  * counts keys that moved between two remaining instances.
  * Usage: node test/bench/moves.mjs
  */
-import { LoadTracker } from '../../dist/client/balancers/loads.js';
+import { LoadTracker } from '../../dist/client/balancers/load-tracker.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { systemRandom } from '../../dist/lib/system-random.js';
 

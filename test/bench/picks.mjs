@@ -7,10 +7,10 @@
  */
 
 import { UNSET_SETTINGS } from '../../dist/catalog/service-view.js';
-import { LoadTracker } from '../../dist/client/balancers/loads.js';
+import { LoadTracker } from '../../dist/client/balancers/load-tracker.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
-import { LoadBalancer } from '../../dist/client/discovery/balancing.js';
 import { resolveBalancingConfig } from '../../dist/client/discovery/balancing-config.js';
+import { LoadBalancer } from '../../dist/client/discovery/load-balancer.js';
 import { systemRandom } from '../../dist/lib/system-random.js';
 import { POLICY_NAMES } from '../../dist/model/settings.js';
 

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Raft } from '../../dist/raft/raft.js';
 import { ClientConnection } from '../../dist/server/clients/connection.js';
-import { Core } from '../../dist/server/core.js';
+import { Core } from '../../dist/server/member-core.js';
 
 const marks = [];
 

@@ -4,7 +4,7 @@
  */
 
 import { formatEpochToken, initialEpoch } from '../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId, type ClusterId } from '../../src/model/ids.js';
+import { asClusterId, asMemberId, type ClusterId } from '../../src/model/id-types.js';
 import type { Configuration } from '../../src/model/raft-log.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
 import { Recorder } from './checkers/recorder.js';

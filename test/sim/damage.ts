@@ -5,17 +5,17 @@
  */
 import { encodeBody } from '../../src/codec/command.js';
 import type { LogEvent } from '../../src/lib/environment.js';
-import { asMemberId, type MemberId } from '../../src/model/ids.js';
-import type { Delivery } from '../../src/server/service.js';
-import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning.js';
-import { decodeOperations } from '../../src/storage/log/operation.js';
-import { scanSegment } from '../../src/storage/log/scan.js';
+import { asMemberId, type MemberId } from '../../src/model/id-types.js';
+import type { Delivery } from '../../src/server/member-api.js';
+import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning-parameters.js';
 import {
   FRAME_HEADER_BYTES,
   parseSegmentName,
   readHeader,
   readPayload,
 } from '../../src/storage/log/segment.js';
+import { scanSegment } from '../../src/storage/log/segment-scan.js';
+import { decodeOperations } from '../../src/storage/log/wal-operations.js';
 import type { Row } from '../../src/storage/state-database.js';
 import {
   createRandomPolicy,

@@ -3,7 +3,7 @@
  * (nemeses) and the checkers.
  */
 
-import type { MemberId } from '../../src/model/ids.js';
+import type { MemberId } from '../../src/model/id-types.js';
 import type { Configuration } from '../../src/model/raft-log.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { GroundTruth } from './checkers/history.js';

@@ -6,14 +6,14 @@
 
 import type { Logger } from '../../src/lib/environment.js';
 import { initialEpoch } from '../../src/model/cluster-epoch.js';
-import { asClusterId, type ClusterId, type MemberId } from '../../src/model/ids.js';
+import { asClusterId, type ClusterId, type MemberId } from '../../src/model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../../src/model/membership.js';
 import type { ConfiguredMember } from '../../src/model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
-import { Fenced } from '../../src/server/integrity/integrity.js';
+import { Fenced } from '../../src/server/integrity/divergence-detection.js';
 import { assembleMember, type Member } from '../../src/server/member.js';
-import type { Attachment, Sink } from '../../src/server/service.js';
-import type { Tuning } from '../../src/server/tuning.js';
+import type { Attachment, Sink } from '../../src/server/member-api.js';
+import type { Tuning } from '../../src/server/tuning-parameters.js';
 import { MemoryDisk } from '../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../src/storage/memory-state-database.js';
 import {
@@ -21,7 +21,7 @@ import {
   type MemoryStorageOptions,
   type OpenedLog,
   openMemoryStorage,
-} from '../../src/storage/open.js';
+} from '../../src/storage/open-storage.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { Transport } from '../../src/transport/transport.js';
 import { createProcessTime, SimClock } from './clock.js';

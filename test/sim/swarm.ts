@@ -4,7 +4,7 @@
  * the others. Nemeses draw their own parameters.
  */
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
-import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning.js';
+import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning-parameters.js';
 import type { SeededRandom, World } from './world.js';
 
 export interface Swarm {

@@ -4,7 +4,7 @@
  */
 import { encodeBackupHeader, encodeRows } from '../../src/codec/checkpoint.js';
 import { initialEpoch } from '../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId, asTerm } from '../../src/model/ids.js';
+import { asClusterId, asMemberId, asTerm } from '../../src/model/id-types.js';
 import type { CheckpointRow } from '../../src/model/raft-log.js';
 import { create, Driver, register } from './state/driver.js';
 

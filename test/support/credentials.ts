@@ -10,7 +10,7 @@ import {
   mintAuthority,
   mintClient,
   mintMember,
-} from '../../src/cli/commands/cert/mint.js';
+} from '../../src/cli/commands/cert/generate-x509.js';
 import type { CredentialFiles } from '../../src/security/tls/credentials.js';
 
 export { type CertKeyPair, mintAuthority };

@@ -3,8 +3,8 @@
  * the stored digest to match. Only a comparison with other members reveals it.
  */
 import { ByteWriter } from '../../src/codec/byte-buffer.js';
-import { decodeRow, writeRowValue } from '../../src/codec/row.js';
-import { LoadingTree } from '../../src/server/replica/recovery.js';
+import { decodeRow, writeRowValue } from '../../src/codec/checkpoint-row.js';
+import { LoadingTree } from '../../src/server/replica/startup-recovery.js';
 import type { Row, StateDatabase } from '../../src/storage/state-database.js';
 
 /** Changes the data of one node in the stored state, and returns that node's path. */

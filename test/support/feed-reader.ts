@@ -3,10 +3,10 @@
 import { SubscriptionBuffer } from '../../src/api/subscription-buffer.js';
 import type { SubscribeResponse } from '../../src/gen/index.js';
 import type { InstanceFilter } from '../../src/model/instance.js';
-import { EncodedInstanceCache } from '../../src/protocols/grpc/instance-bytes.js';
+import { EncodedInstanceCache } from '../../src/protocols/grpc/encoded-instance-cache.js';
 import { SubscribeEncoder } from '../../src/protocols/grpc/subscribe-encoder.js';
-import { codec } from '../../src/rpc/definitions.js';
-import type { Delivery } from '../../src/server/service.js';
+import { codec } from '../../src/rpc/service-definitions.js';
+import type { Delivery } from '../../src/server/member-api.js';
 
 export class FeedReader {
   readonly feed: SubscriptionBuffer<Buffer>;

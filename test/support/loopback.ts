@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { LISTENERS } from '../../src/protocols/definitions.js';
+import { LISTENERS } from '../../src/protocols/listener-definitions.js';
 
 /**
  * Returns the reason why the loopback range is unavailable on this machine, or undefined if it is

@@ -70,7 +70,7 @@ export function newerBuildPatches(): SourcePatch[] {
 export function olderBuildPatches(): SourcePatch[] {
   return [
     { file: 'gen/version.js', line: /VERSION = '[^']+'/, replacement: "VERSION = '0.0.9'" },
-    { file: 'api/member.js', line: /^ +Diagnose: {$/m, replacement: 'NotYet: {' },
+    { file: 'api/member-operations.js', line: /^ +Diagnose: {$/m, replacement: 'NotYet: {' },
   ];
 }
 

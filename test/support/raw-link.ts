@@ -3,7 +3,7 @@
  * and reports how the connection ends.
  */
 import { connect, type Socket } from 'node:net';
-import { encodeHello, PEER_PROTOCOL_VERSION } from '../../src/codec/peer.js';
+import { encodeHello, PEER_PROTOCOL_VERSION } from '../../src/codec/peer-messages.js';
 import type { PeerHello, PeerMessage } from '../../src/model/peer-messages.js';
 import {
   type CloseReason,

@@ -2,7 +2,7 @@
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import type { Messages } from '../../src/gen/index.js';
-import { codec } from '../../src/rpc/definitions.js';
+import { codec } from '../../src/rpc/service-definitions.js';
 
 type MessageName = keyof Messages & string;
 

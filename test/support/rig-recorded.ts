@@ -19,12 +19,12 @@ import type {
   TreeOperation,
 } from '../../src/model/command.js';
 import { ANY_VERSION } from '../../src/model/command.js';
+import type { Outcome, TransactionOutcome } from '../../src/model/command-outcome.js';
 import type { ErrorCode, RejectionCode } from '../../src/model/errors.js';
 import type { EventBatch, TreeEvent } from '../../src/model/event.js';
-import { asRevision } from '../../src/model/ids.js';
+import { asRevision } from '../../src/model/id-types.js';
 import type { TreeNode } from '../../src/model/node.js';
-import type { Outcome, TransactionOutcome } from '../../src/model/outcome.js';
-import type { Query } from '../../src/server/query.js';
+import type { Query } from '../../src/server/read-query-types.js';
 import type { RecordedRequest, RecordedResult } from '../sim/checkers/history.js';
 import type { ClientRecorder } from '../sim/checkers/recorder.js';
 

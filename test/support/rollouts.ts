@@ -1,6 +1,7 @@
 /** Builders for test rollouts and for the call reports that a rollout is evaluated against. */
+
+import { DEFAULT_LIMITS } from '../../src/catalog/canary-analysis.js';
 import { initialBaseline } from '../../src/catalog/rollout-baseline.js';
-import { DEFAULT_LIMITS } from '../../src/catalog/rollout-verdict.js';
 import { CallTimes } from '../../src/lib/latency-histogram.js';
 import {
   type CallResults,

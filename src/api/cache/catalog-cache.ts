@@ -18,11 +18,11 @@ import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { POLLER_IDLE_TIMEOUT_MS } from '../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
-import { validateServiceName } from '../catalog.js';
+import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
 import type { Principal } from '../member-fanout.js';
 import type { SharedTicker } from '../shared-ticker.js';
-import { CatalogCacheEntry, ServiceCacheEntry } from './entries.js';
+import { CatalogCacheEntry, ServiceCacheEntry } from './cache-entries.js';
 import { type MaterializedView, Materializer, type ViewSubscription } from './materializer.js';
 import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
 

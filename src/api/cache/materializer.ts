@@ -5,16 +5,16 @@
  */
 
 import type { CatalogWaitOptions } from '../../catalog/catalog-reader.js';
-import { decodeInstances } from '../../catalog/filter.js';
+import { decodeInstances } from '../../catalog/instance-filter.js';
 import type { NodeChange } from '../../catalog/service-view.js';
-import { type ServiceSnapshot, SnapshotAssembler } from '../../catalog/snapshot.js';
+import { type ServiceSnapshot, SnapshotAssembler } from '../../catalog/snapshot-assembler.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Instance } from '../../model/instance.js';
 import { POLLER_IDLE_TIMEOUT_MS, REQUEST_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
-import type { Attachment, Delivery } from '../../server/service.js';
+import type { Attachment, Delivery } from '../../server/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
 import { CATALOG_CACHE_READ_BATCH_MAX, POLLERS_PER_SERVICE_MAX } from '../limits.js';
 import type { Principal } from '../member-fanout.js';

@@ -3,8 +3,8 @@ import { type BackupSummary, verifyBackup as verifyBackupFile } from '../../back
 import { count, describeAgo, describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { Failure } from '../errors.js';
+import { isDataFormat, type Output } from '../option-parsers.js';
 import { printLine, printObject, printText, renderFields } from '../output.js';
-import { isDataFormat, type Output } from '../parse.js';
 
 export async function inspectBackup(file: string, output: Output): Promise<void> {
   const contents = await scanBackup(file);

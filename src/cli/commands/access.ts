@@ -5,9 +5,9 @@
 
 import { Argument } from 'commander';
 import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
-import { parseGrant } from '../../codec/grant.js';
-import { isInlineKeySet } from '../../codec/issuer.js';
-import { parseToken } from '../../codec/token.js';
+import { parseToken } from '../../codec/api-token.js';
+import { isInlineKeySet } from '../../codec/jwt-issuer.js';
+import { parseGrant } from '../../codec/rbac-grant.js';
 import { describeTime } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
 import {
@@ -22,10 +22,11 @@ import {
 } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { JWKS_FETCH_MS_MAX } from '../../model/limits.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { toIsoTime } from '../json-output.js';
+import { isDataFormat, parseDurationOrForever, parseName } from '../option-parsers.js';
 import {
   type Column,
   note,
@@ -35,8 +36,7 @@ import {
   printRows,
   printText,
 } from '../output.js';
-import { isDataFormat, parseDurationOrForever, parseName } from '../parse.js';
-import { readPayload } from '../values/payload.js';
+import { readPayload } from '../values/node-data.js';
 
 const IDENTITY_HELP =
   'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for all clients';

@@ -3,8 +3,8 @@
  * to a file, and restore a cluster from a backup or from surviving data directories.
  */
 
-import { auditInfo } from '../../client/admin/actor.js';
-import { type Command, type Flags, resolveEndpoints } from '../context.js';
+import { auditInfo } from '../../client/admin/audit-actor.js';
+import { type Command, type Flags, resolveEndpoints } from '../command-helpers.js';
 import type { RecoverFlags, RestoreFlags } from '../member/recover.js';
 
 const FILE_HELP = 'backup file; - for standard input';

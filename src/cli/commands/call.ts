@@ -8,17 +8,17 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
 import { route } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
-import type { Command } from '../context.js';
-import { fetchDirectly } from '../direct-fetch.js';
+import type { Command } from '../command-helpers.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
+import { fetchDirectly } from '../fetch-without-proxy.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { STALE_NOTE } from '../instance-event-format.js';
+import { parseHeader, parseName } from '../option-parsers.js';
 import { note, printLine } from '../output.js';
-import { parseHeader, parseName } from '../parse.js';
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 

@@ -13,10 +13,10 @@ import type {
 } from '../../client/index.js';
 import { count, describeLatency } from '../../format/units.js';
 import { warnIfIncomplete } from '../cluster-status.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
+import { isDataFormat, parseName } from '../option-parsers.js';
 import { type Column, note, paint, printRows } from '../output.js';
-import { isDataFormat, parseName } from '../parse.js';
 
 const DEFAULT_SINCE_MS = 15 * 60_000;
 const MINUTE_MS = 60_000;

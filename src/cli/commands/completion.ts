@@ -7,16 +7,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Option } from 'commander';
 import type { BalancerName, Client } from '../../client/index.js';
-import { describeSession, formatAddress } from '../../format/names.js';
+import { describeSession, formatAddress } from '../../format/addresses-and-ids.js';
 import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
-import type { Command } from '../context.js';
+import type { Command } from '../command-helpers.js';
 import { expandLegacyAliases, getOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
-import { describePayload } from '../values/payload.js';
-import { takeFirst } from '../walk.js';
+import { takeFirst } from '../paginated-listing.js';
+import { describePayload } from '../values/node-data.js';
 
 /**
  * Timeout for looking up names in the cluster: short enough to go unnoticed while typing. It

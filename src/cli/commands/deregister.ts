@@ -6,12 +6,12 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { auditInfo } from '../../client/admin/actor.js';
+import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
 import { count, describeUntil } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
 import { validateName } from '../../model/path.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
 import {
@@ -25,14 +25,14 @@ import {
   isRegistered,
   runInstanceAction,
 } from '../instance-actions.js';
-import { printText } from '../output.js';
 import {
   describeInstanceName,
   type InstanceName,
   parseDurationOrForever,
   parseInstanceName,
   parseInstanceNames,
-} from '../parse.js';
+} from '../option-parsers.js';
+import { printText } from '../output.js';
 
 type DeregisterOptions = Flags & { readonly suspects?: true; readonly for?: number | 'forever' };
 

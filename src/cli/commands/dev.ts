@@ -6,8 +6,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { count } from '../../format/units.js';
-import { OPTIONAL_LISTENERS } from '../../protocols/definitions.js';
-import type { Command } from '../context.js';
+import { OPTIONAL_LISTENERS } from '../../protocols/listener-definitions.js';
+import type { Command } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
 import { waitForAbort } from '../exec/signals.js';
 import {
@@ -21,9 +21,9 @@ import {
   type RequestedCompatPorts,
   withLocalCluster,
 } from '../local-cluster.js';
-import { formatPlainLogLine } from '../member/plain-log.js';
+import { formatPlainLogLine } from '../member/plain-log-format.js';
+import { parsePositiveDuration } from '../option-parsers.js';
 import { note, printLine } from '../output.js';
-import { parsePositiveDuration } from '../parse.js';
 
 const MEMBERS_MAX = 7;
 const BASE_PORT_MAX = 65_000;

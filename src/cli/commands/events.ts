@@ -17,8 +17,9 @@ import {
 } from '../../format/cluster-events.js';
 import { describeSize, describeTime } from '../../format/units.js';
 import { callEachMember, readRecentEvents, warnIfIncomplete } from '../cluster-status.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { toEventJson, toIsoTime, withIsoTime } from '../json-output.js';
+import { isDataFormat, parseCount, parsePositiveInteger } from '../option-parsers.js';
 import {
   type Column,
   paintEvent,
@@ -27,8 +28,7 @@ import {
   printRows,
   printTable,
 } from '../output.js';
-import { isDataFormat, parseCount, parsePositiveInteger } from '../parse.js';
-import { takeFirst } from '../walk.js';
+import { takeFirst } from '../paginated-listing.js';
 
 const DEFAULT_SINCE_MS = 15 * 60_000;
 

@@ -4,18 +4,18 @@
  */
 
 import { route } from '../../catalog/routing.js';
-import { isNewVersion, parseSplit } from '../../catalog/split.js';
+import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
 import type { Client, Instance } from '../../client/index.js';
-import { formatAddress, getDisplayState } from '../../format/names.js';
+import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { count } from '../../format/units.js';
 import type { Split } from '../../model/split.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
 import { toInstanceJson } from '../json-output.js';
+import { parseName } from '../option-parsers.js';
 import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
-import { parseName } from '../parse.js';
-import { formatVersionTag, readSettings } from '../settings.js';
+import { formatVersionTag, readSettings } from '../service-settings.js';
 
 const COLUMNS: readonly Column<Instance>[] = [
   { title: 'ID', value: (row) => row.id },

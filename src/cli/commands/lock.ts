@@ -14,19 +14,19 @@ import { ANONYMOUS_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { childPath, isWithin, ROOT } from '../../model/path.js';
 import { findQuorumError } from '../cluster-status.js';
-import { type Command, diagnose, resolveEndpoints, withClient } from '../context.js';
+import { type Command, diagnose, resolveEndpoints, withClient } from '../command-helpers.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
-import { type ProgramExit, runProgram } from '../exec/run.js';
+import { type ProgramExit, runProgram } from '../exec/run-program.js';
 import { execInitShellIfPid1, onSignals, terminationSignals } from '../exec/signals.js';
 import { WrongAddressError } from '../hints/connection-failure.js';
-import { note, printable } from '../output.js';
 import {
   parseCount,
   parseName,
   parsePath,
   parsePositiveDuration,
   parsePositiveInteger,
-} from '../parse.js';
+} from '../option-parsers.js';
+import { note, printable } from '../output.js';
 
 /**
  * Timeout for releasing the lock. An unreachable cluster must not block the exit: the lock is

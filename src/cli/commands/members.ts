@@ -12,13 +12,13 @@ import {
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
 import type { MemberAction } from '../../model/membership.js';
 import { readClusterStatus } from '../cluster-status.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { EXIT, Exit } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { pick, toMemberJson } from '../json-output.js';
+import { parseCount } from '../option-parsers.js';
 import { type Column, paintRole, printRows, printText } from '../output.js';
-import { parseCount } from '../parse.js';
-import { REACHABLE_COLUMN } from '../status/columns.js';
+import { REACHABLE_COLUMN } from '../status/member-columns.js';
 
 const memberColumns = (members: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },

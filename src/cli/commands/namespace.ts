@@ -6,7 +6,7 @@
 import type { NamespaceView } from '../../client/index.js';
 import { describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, Failure, rethrowWithHint } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { type Column, printRows, printText } from '../output.js';

@@ -3,9 +3,9 @@
  * version step by step, and rolls back if it performs worse than the old one.
  */
 import { InvalidArgumentError, Option } from 'commander';
+import { DEFAULT_LIMITS, type RolloutVerdict } from '../../catalog/canary-analysis.js';
 import { describeStep, getStepStatus, isRolloutFinished } from '../../catalog/rollout.js';
-import { DEFAULT_LIMITS, type RolloutVerdict } from '../../catalog/rollout-verdict.js';
-import { getStageKey } from '../../catalog/split.js';
+import { getStageKey } from '../../catalog/traffic-split.js';
 import type { Client } from '../../client/index.js';
 import {
   OFF,
@@ -13,18 +13,18 @@ import {
   SPLIT_WEIGHT_REQUIREMENT,
   validateSettingsField,
 } from '../../codec/balancing-fields.js';
-import { describeRollout } from '../../format/expected-instances.js';
+import { describeRollout } from '../../format/instance-counts.js';
 import { describeDuration, describeTime } from '../../format/units.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { Rollout } from '../../model/rollout.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../exec/signals.js';
 import { REASON_HELP } from '../instance-actions.js';
+import { isDataFormat, parseDurationOption, parseName } from '../option-parsers.js';
 import { note, printLine, printObject, printText } from '../output.js';
-import { isDataFormat, parseDurationOption, parseName } from '../parse.js';
 import {
   driveRollout,
   readNewVersionInstances,
@@ -34,9 +34,13 @@ import {
   startRollout,
   transitionTo,
   updateRollout,
-} from '../rollout/apply-step.js';
-import { checkVerifyFlag, createCommandVerifier, type Verify } from '../rollout/verify.js';
-import { requireSettings } from '../settings.js';
+} from '../rollout/rollout-controller.js';
+import {
+  checkVerifyFlag,
+  createCommandVerifier,
+  type Verify,
+} from '../rollout/step-verification.js';
+import { requireSettings } from '../service-settings.js';
 import { warnAboutDeniedReports } from './calls.js';
 import { findDeniedIdentity, getLockHolder, toLockFailure } from './lock.js';
 import { parseVersion } from './split.js';

@@ -3,17 +3,17 @@
  * other commands do not pay for it.
  */
 import { Option } from 'commander';
-import { LISTENERS } from '../../protocols/definitions.js';
-import type { Command } from '../context.js';
-import type { ServeFlags } from '../member/config/sources.js';
-import type { Output } from '../parse.js';
+import { LISTENERS } from '../../protocols/listener-definitions.js';
+import type { Command } from '../command-helpers.js';
+import type { ServeFlags } from '../member/config/merge-sources.js';
+import type { Output } from '../option-parsers.js';
 
 const EXAMPLE_INITIAL_MEMBERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656';
 
 export function addServe(program: Command): void {
   addMemberFlags(program.child('serve', 'run one member of a cluster'))
     .addOption(new Option('--exit-with-parent', 'exit when standard input closes').hideHelp())
-    .action(async (flags: ServeFlags) => (await import('../member/run.js')).runMember(flags))
+    .action(async (flags: ServeFlags) => (await import('../member/run-member.js')).runMember(flags))
     .examples([
       [
         `--name r1 --data-dir /var/lib/rollcall --initial-members ${EXAMPLE_INITIAL_MEMBERS} --listen 10.0.0.1 --insecure`,

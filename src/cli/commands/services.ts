@@ -12,8 +12,8 @@ import {
   getSuspectTimeoutMs,
   SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
-import { describeRollout, describeStates, describeUp } from '../../format/expected-instances.js';
-import { getDisplayState } from '../../format/names.js';
+import { getDisplayState } from '../../format/addresses-and-ids.js';
+import { describeRollout, describeStates, describeUp } from '../../format/instance-counts.js';
 import { describeHealth } from '../../format/service-health.js';
 import {
   count,
@@ -26,11 +26,21 @@ import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
 import { serviceNotFoundError, warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
 import { pick, toOverrideJson, toServiceSummaryJson, withIsoTime } from '../json-output.js';
+import {
+  isDataFormat,
+  type Output,
+  parseCount,
+  parseDurationOption,
+  parseField,
+  parseName,
+  parsePolicy,
+  parsePositiveInteger,
+} from '../option-parsers.js';
 import {
   type Column,
   note,
@@ -43,17 +53,7 @@ import {
   printTable,
   printText,
 } from '../output.js';
-import {
-  isDataFormat,
-  type Output,
-  parseCount,
-  parseDurationOption,
-  parseField,
-  parseName,
-  parsePolicy,
-  parsePositiveInteger,
-} from '../parse.js';
-import { changeSettings, type Settings } from '../settings.js';
+import { changeSettings, type Settings } from '../service-settings.js';
 
 function serviceColumns(now: number): readonly Column<api.ServiceSummary>[] {
   return [

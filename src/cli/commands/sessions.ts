@@ -5,10 +5,10 @@
 
 import type { Client, SessionDetails, SessionSummary } from '../../client/index.js';
 import { servicePath } from '../../codec/instance.js';
-import { describeSession } from '../../format/names.js';
+import { describeSession } from '../../format/addresses-and-ids.js';
 import { count, describeAge, describeAgo, describeDuration } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import {
@@ -18,6 +18,7 @@ import {
   toInstanceNames,
 } from '../instance-actions.js';
 import { toSessionJson } from '../json-output.js';
+import { isDataFormat, parseName, parseSessionId } from '../option-parsers.js';
 import {
   type Column,
   paint,
@@ -28,8 +29,7 @@ import {
   printRows,
   printText,
 } from '../output.js';
-import { isDataFormat, parseName, parseSessionId } from '../parse.js';
-import { listNodes } from '../walk.js';
+import { listNodes } from '../paginated-listing.js';
 
 type SessionsOptions = Flags & {
   readonly service?: string;

@@ -5,7 +5,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { route } from '../../catalog/routing.js';
-import { getSide, isNewVersion, parseSplit, type Side } from '../../catalog/split.js';
+import { getSide, isNewVersion, parseSplit, type Side } from '../../catalog/traffic-split.js';
 import type { Client, Instance } from '../../client/index.js';
 import {
   SPLIT_FIELD_NAMES,
@@ -15,11 +15,12 @@ import {
 import { count } from '../../format/units.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
+import { getInstancesUnderPolicy } from '../explain-suspect-instances.js';
 import { REASON_HELP } from '../instance-actions.js';
+import { isDataFormat, parseName, parseTag } from '../option-parsers.js';
 import { note, printable, printObject, printText } from '../output.js';
-import { isDataFormat, parseName, parseTag } from '../parse.js';
 import {
   applySplitUpdate,
   changeSplit,
@@ -31,8 +32,7 @@ import {
   type Settings,
   type SplitUpdate,
   setVersionWeight,
-} from '../settings.js';
-import { getInstancesUnderPolicy } from '../suspects.js';
+} from '../service-settings.js';
 
 type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly yes?: true };
 

@@ -22,13 +22,14 @@ import {
   type MemberView,
   PEER_AUTH_HINT,
 } from '../../format/member-health.js';
-import { tokenWarning } from '../../format/tokens.js';
+import { tokenWarning } from '../../format/token-expiry-warning.js';
 import { describeDuration } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { readClusterStatus, readUnhealthy } from '../cluster-status.js';
-import type { Command } from '../context.js';
+import type { Command } from '../command-helpers.js';
 import { EXIT, Exit, Failure } from '../errors.js';
 import { toMemberJson, toServiceSummaryJson } from '../json-output.js';
+import { isDataFormat, type Output, parsePositiveDuration } from '../option-parsers.js';
 import {
   note,
   paint,
@@ -38,14 +39,13 @@ import {
   printObject,
   printTable,
 } from '../output.js';
-import { isDataFormat, type Output, parsePositiveDuration } from '../parse.js';
+import { watchStatus } from '../status/live-view.js';
 import {
   describeUnhealthy,
   getMemberColumns,
   REACHABLE_COLUMN,
   USAGE_COLUMNS,
-} from '../status/columns.js';
-import { watchStatus } from '../status/live.js';
+} from '../status/member-columns.js';
 
 interface StatusFlags {
   readonly output: Output;

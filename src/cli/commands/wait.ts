@@ -4,15 +4,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
-import { getDisplayState } from '../../format/names.js';
+import { getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeDuration } from '../../format/units.js';
 import { RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
-import { type Command, withClient } from '../context.js';
+import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
+import { parseName, parsePositiveInteger } from '../option-parsers.js';
 import { note } from '../output.js';
-import { parseName, parsePositiveInteger } from '../parse.js';
 
 const TIMEOUT_MS_DEFAULT = 30_000;
 

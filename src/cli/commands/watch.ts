@@ -6,19 +6,19 @@
 import { Option } from 'commander';
 import type { InstanceEvent } from '../../client/index.js';
 import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
-import { type Command, type Flags, withClient } from '../context.js';
+import { type Command, type Flags, withClient } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../exec/signals.js';
 import { InstanceEventFormatter } from '../instance-event-format.js';
 import { toWatchEventJson } from '../json-output.js';
-import { paintEvent, printEvent, printLine } from '../output.js';
 import {
   type DataFormat,
   isDataFormat,
   parseDurationOption,
   parseName,
   parseWebUrl,
-} from '../parse.js';
+} from '../option-parsers.js';
+import { paintEvent, printEvent, printLine } from '../output.js';
 import type { HookOptions } from '../watch/hooks.js';
 
 const LEAVE_REASONS_HELP = `

@@ -15,9 +15,13 @@ import type {
 } from '../../client/index.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
+import { describeSession, formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeCommon, describeSpan, mergeBulkChanges } from '../../format/cluster-events.js';
-import { describeSession, formatAddress, getDisplayState } from '../../format/names.js';
-import { describeReason, getDepartureHint, leftOnTokenExpiry } from '../../format/reasons.js';
+import {
+  describeReason,
+  getDepartureHint,
+  leftOnTokenExpiry,
+} from '../../format/deregistration-reasons.js';
 import {
   count,
   describeAge,
@@ -29,8 +33,9 @@ import {
 import { extractHost } from '../../lib/net/address.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { callEachMember } from '../cluster-status.js';
-import type { Command, Flags } from '../context.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
+import { describeSuspect } from '../explain-suspect-instances.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
   toEventJson,
@@ -39,7 +44,6 @@ import {
   toOverrideJson,
   withIsoTime,
 } from '../json-output.js';
-import { printList, printObject, printText } from '../output.js';
 import {
   describeInstanceName,
   type InstanceName,
@@ -47,10 +51,10 @@ import {
   type Output,
   parseInstanceName,
   parseName,
-} from '../parse.js';
-import { readSettings, type ServiceSnapshot } from '../settings.js';
-import { describeSuspect } from '../suspects.js';
-import { takeFirst } from '../walk.js';
+} from '../option-parsers.js';
+import { printList, printObject, printText } from '../output.js';
+import { takeFirst } from '../paginated-listing.js';
+import { readSettings, type ServiceSnapshot } from '../service-settings.js';
 
 export function addWhy(program: Command): void {
   program
@@ -575,7 +579,7 @@ async function diagnoseStarting(
   owner: number,
 ): Promise<StartingDetails | undefined> {
   if (state !== 'STARTING') return undefined;
-  const { probe } = await import('../check/probe.js');
+  const { probe } = await import('../check/health-probes.js');
   const [connectError, session] = await Promise.all([
     probe({ type: 'tcp', host: address, port }, AbortSignal.timeout(PROBE_TIMEOUT_MS)).catch(
       ({ message }: Error) => message,

@@ -14,13 +14,13 @@ import {
   type InstanceEvent,
   type MemberSummary,
 } from '../../client/index.js';
-import { describeRollout } from '../../format/expected-instances.js';
-import { formatAddress } from '../../format/names.js';
+import { formatAddress } from '../../format/addresses-and-ids.js';
+import { describeRollout } from '../../format/instance-counts.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
-import { fetchDirectly } from '../direct-fetch.js';
 import { waitForAbort } from '../exec/signals.js';
+import { fetchDirectly } from '../fetch-without-proxy.js';
 import {
   createStopController,
   describeDataDir,
@@ -32,11 +32,11 @@ import {
   SupervisedProcess,
   withLocalCluster,
 } from '../local-cluster.js';
-import { formatPlainLogLine } from '../member/plain-log.js';
-import { driveRollout, startRollout } from '../rollout/apply-step.js';
-import { changeSplit, readServiceSnapshot, setVersionWeight } from '../settings.js';
+import { formatPlainLogLine } from '../member/plain-log-format.js';
+import { driveRollout, startRollout } from '../rollout/rollout-controller.js';
+import { changeSplit, readServiceSnapshot, setVersionWeight } from '../service-settings.js';
 import { createScreen, type MemberRow, readKeys, type Screen, type ServerRow } from './screen.js';
-import { clockMs, type ServerStep } from './steps.js';
+import { clockMs, type ServerStep } from './server-lifecycle-message.js';
 
 const MEMBERS = 3;
 const REDRAW_INTERVAL_MS = 250;

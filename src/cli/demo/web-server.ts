@@ -8,7 +8,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Registration } from '../../client/index.js';
-import { clockMs, type ServerStep } from './steps.js';
+import { clockMs, type ServerStep } from './server-lifecycle-message.js';
 
 /** Long enough for every caller to learn that the server is draining. */
 const DRAIN_MS = 300;

@@ -10,9 +10,9 @@ import { PAGE_NODES_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { childPath, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { type Exit, Failure } from '../errors.js';
+import type { InstanceName } from '../option-parsers.js';
 import { note, printable } from '../output.js';
-import type { InstanceName } from '../parse.js';
-import { listNodes } from '../walk.js';
+import { listNodes } from '../paginated-listing.js';
 
 /**
  * Maximum number of child names to search for suggestions. More would not be worth the extra

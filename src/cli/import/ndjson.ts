@@ -5,7 +5,12 @@
 
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
-import { validateAcl, validateCount, validateSize, validateVersion } from '../../codec/fields.js';
+import {
+  validateAcl,
+  validateCount,
+  validateSize,
+  validateVersion,
+} from '../../codec/command-field-codecs.js';
 import { count } from '../../format/units.js';
 import type { ExportedNode } from '../../model/export-format.js';
 import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../model/limits.js';
@@ -13,9 +18,9 @@ import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.
 import { isWithin, ROOT, validatePath } from '../../model/path.js';
 import { UsageError } from '../errors.js';
 import { EXPORT_LINE_BYTES_MAX } from '../limits.js';
+import { describeAcl, parseAclEntry } from '../option-parsers.js';
 import { formatJson, note, printable } from '../output.js';
-import { describeAcl, parseAclEntry } from '../parse.js';
-import { toPayloadJson } from '../values/payload.js';
+import { toPayloadJson } from '../values/node-data.js';
 
 const LINE_FEED = 0x0a;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;

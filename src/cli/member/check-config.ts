@@ -8,11 +8,11 @@ import {
   validateDataDirOwner,
 } from '../../server/data-dir.js';
 import { Failure } from '../errors.js';
+import { isDataFormat, type Output } from '../option-parsers.js';
 import { type Column, note, printList, printTable } from '../output.js';
-import { isDataFormat, type Output } from '../parse.js';
+import { type LoadedSettings, readSettings, type ServeFlags } from './config/merge-sources.js';
 import { checkPeerAuthFiles } from './config/peer-auth.js';
 import { type MemberOptions, SETTING_NAMES, validateReachability } from './config/settings.js';
-import { type LoadedSettings, readSettings, type ServeFlags } from './config/sources.js';
 import { toStartFailure, validateDataDir } from './start-failure.js';
 
 interface SettingRow {

@@ -6,7 +6,7 @@ import { pino } from 'pino';
 import { BufferingLogger } from '../../model/log-buffer.js';
 import { escapeHidden } from '../output.js';
 import type { MemberOptions } from './config/settings.js';
-import { formatPlainLogLine } from './plain-log.js';
+import { formatPlainLogLine } from './plain-log-format.js';
 
 export type MemberLogger = BufferingLogger;
 

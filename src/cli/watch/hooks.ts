@@ -21,11 +21,11 @@ import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-lim
 import { isRollcallError } from '../../model/errors.js';
 import type { Split } from '../../model/split.js';
 import { EXIT } from '../errors.js';
-import { type GuardedCommand, startGuarded } from '../exec/run.js';
+import { type GuardedCommand, startGuarded } from '../exec/run-program.js';
 import { waitForAbort } from '../exec/signals.js';
 import { type InstanceJson, toInstanceJson } from '../json-output.js';
 import { note } from '../output.js';
-import { mergeByRevision, type SplitChange, watchSplitChanges } from './splits.js';
+import { mergeByRevision, type SplitChange, watchSplitChanges } from './traffic-splits.js';
 
 export interface HookOptions {
   readonly command?: HookCommand | undefined;

@@ -4,16 +4,16 @@
  */
 
 import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { toPlainMessage } from '../../rpc/schema.js';
+import { toPlainMessage } from '../../rpc/protobuf-schema.js';
 import {
   epochChangedError,
   type ObservedRevision,
   type ReadConsistency,
   toReadConsistency,
 } from '../core/operation.js';
-import { UnaryCalls, type UnaryOptions, type UnaryResult } from '../core/unary.js';
+import { UnaryCalls, type UnaryOptions, type UnaryResult } from '../core/unary-calls.js';
 import type { AuditInfo, CallOptions, MemberCallOptions } from '../types.js';
-import { type AuditFields, auditInfo } from './actor.js';
+import { type AuditFields, auditInfo } from './audit-actor.js';
 
 export class AdminRpc extends UnaryCalls {
   readonly #clusterState: ObservedRevision;

@@ -1,6 +1,6 @@
 /** Implements the admin API. Each operation is a separate unary RPC to any reachable member. */
 import { createHash, randomBytes } from 'node:crypto';
-import { formatToken, validateTokenCharacters } from '../../codec/token.js';
+import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
 import type * as wire from '../../gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
@@ -8,17 +8,17 @@ import type { RememberedSuspect } from '../../model/instance.js';
 import { findTokenNamespace, normalizeNamespace } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
 import { decodeClusterEvent } from '../../rpc/cluster-events.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import {
   fromInstanceMessage,
   fromOverrideMessage,
   fromSplitCallsMessage,
-} from '../../rpc/convert.js';
-import { services } from '../../rpc/definitions.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+} from '../../rpc/proto-conversions.js';
+import { services } from '../../rpc/service-definitions.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { ignoreErrorCodes } from '../core/operation.js';
-import { check, checkObject, checkOptions } from '../core/validate.js';
-import { toRegisterRequest } from '../discovery/catalog.js';
+import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
+import { toRegisterRequest } from '../discovery/catalog-operations.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 

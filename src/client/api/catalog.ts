@@ -18,7 +18,7 @@ import type {
   DiscoveryState,
   RegistrationDescription,
   RegistrationState,
-} from './describe.js';
+} from './state-descriptions.js';
 import type { CallOptions, ClusterEpoch, RevisionNumber } from './tree.js';
 
 export type { InstanceFilter, InstanceLeaveReason };

@@ -1,10 +1,10 @@
 /** Public types for the client, its sessions and cluster member status. */
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
 import type { Admin } from './admin.js';
-import type { Calls, CallsOptions } from './calls.js';
+import type { Calls, CallsOptions } from './call-statistics.js';
 import type * as roll from './catalog.js';
-import type { ClientDescription, ClientState, SessionState } from './describe.js';
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
+import type { ClientDescription, ClientState, SessionState } from './state-descriptions.js';
 import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 

@@ -3,7 +3,7 @@
  * limit.
  */
 import type { RollcallError } from '../../model/errors.js';
-import type { DiscoveryState } from './describe.js';
+import type { DiscoveryState } from './state-descriptions.js';
 import type { CallOptions, RevisionNumber } from './tree.js';
 
 /** Options for `Client.value`. */

@@ -5,9 +5,9 @@
  * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
 import { type Instance, isHealthy } from '../../model/instance.js';
-import type { WeightedEndpoint } from './balancer.js';
 import type { BalancingConfig } from './config.js';
-import type { Load } from './loads.js';
+import type { Load } from './load-tracker.js';
+import type { WeightedEndpoint } from './policy-interfaces.js';
 
 export type SelectionConfig = Pick<
   BalancingConfig,

@@ -3,8 +3,8 @@
  * same instance.
  */
 import { hash32, mix } from '../../lib/murmur3.js';
-import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
-import type { Load } from './loads.js';
+import type { Load } from './load-tracker.js';
+import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './policy-interfaces.js';
 import {
   areEqual,
   type Exclusion,
@@ -13,7 +13,7 @@ import {
   getMaxWeight,
   isExcluded,
   normalizeWeights,
-} from './weights.js';
+} from './weighted-sampling.js';
 
 /**
  * Creates the ring hash policy. A key maps to the next instance on the ring, so adding or removing

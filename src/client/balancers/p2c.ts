@@ -2,9 +2,10 @@
  * Power of two choices (P2C) policies. They sample two instances by weight and pick the better one,
  * by in-flight requests or by latency.
  */
-import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
-import type { Load } from './loads.js';
-import { type Exclusion, getExclusion, WeightedSampler } from './weights.js';
+
+import type { Load } from './load-tracker.js';
+import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './policy-interfaces.js';
+import { type Exclusion, getExclusion, WeightedSampler } from './weighted-sampling.js';
 
 /**
  * Creates the P2C policy, which samples two instances by weight and picks the one with fewer

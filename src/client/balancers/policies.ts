@@ -3,11 +3,11 @@
  * requires adding a policy.
  */
 import type { BalancerName } from '../api/balancing.js';
-import type { Policy, PolicyFactory, PolicyOptions } from './balancer.js';
 import { createRendezvous, createRingHash } from './consistent-hash.js';
 import { createP2c, createP2cEwma } from './p2c.js';
+import type { Policy, PolicyFactory, PolicyOptions } from './policy-interfaces.js';
 import { createRoundRobin, createWeightedRoundRobin } from './round-robin.js';
-import { getExclusion, WeightedSampler } from './weights.js';
+import { getExclusion, WeightedSampler } from './weighted-sampling.js';
 
 const POLICIES: Readonly<Record<BalancerName, PolicyFactory>> = {
   p2c: createP2c,

@@ -1,7 +1,13 @@
 /** Round-robin and weighted round-robin load-balancing policies. */
 import type { Random } from '../../lib/environment.js';
-import type { Picker, PickRequest, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
-import type { Load } from './loads.js';
+import type { Load } from './load-tracker.js';
+import type {
+  Picker,
+  PickRequest,
+  Policy,
+  PolicyOptions,
+  WeightedEndpoint,
+} from './policy-interfaces.js';
 import {
   createAliasSampler,
   type Exclusion,
@@ -9,7 +15,7 @@ import {
   getExclusion,
   isExcluded,
   normalizeWeights,
-} from './weights.js';
+} from './weighted-sampling.js';
 
 /**
  * Creates the round-robin policy, which ignores weights. It starts at a random index so that

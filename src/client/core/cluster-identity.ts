@@ -10,7 +10,7 @@ import type { MemberInfo } from '../../gen/index.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { type ClusterEpoch, formatEpochToken, isSameEpoch } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { services } from '../../rpc/definitions.js';
+import { services } from '../../rpc/service-definitions.js';
 import type { ClientLogger } from '../types.js';
 import type { Channel } from './channel.js';
 import type { Endpoints } from './endpoints.js';

@@ -13,7 +13,7 @@ import { backoffDelayMs } from '../../lib/backoff.js';
 import type { Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
-import { fromErrorDetail } from '../../rpc/failure.js';
+import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { CallOptions, ClientLogger } from '../types.js';
 import type { Entropy } from './entropy.js';
@@ -39,8 +39,8 @@ import {
 import { Outbox } from './outbox.js';
 import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
 import { SessionStream, type SessionStreamDeps, SILENCE_CHECK_MS } from './session-stream.js';
-import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './time.js';
-import { isSignal, validateTimeout } from './validate.js';
+import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './timers.js';
+import { isSignal, validateTimeout } from './validate-arguments.js';
 import { WatchSet } from './watch-set.js';
 
 export interface ConnectionOptions extends SessionStreamDeps {
@@ -223,7 +223,6 @@ export class Connection {
     this.#scheduleFlush();
   }
 
-
   #flush(): void {
     if (this.endError !== undefined) return;
     const { clientState } = this.#options;
@@ -295,7 +294,6 @@ export class Connection {
     const callMessages = watches.withBarrier(frame, takeId);
     return messages.length === 0 ? callMessages : [...messages, ...callMessages];
   }
-
 
   #onItem({ response, watch, touched, bookmark, live, stale, ended }: wire.StreamItem): void {
     if (response !== undefined) this.#onResponse(response);
@@ -380,7 +378,6 @@ export class Connection {
   #getBackoffMs(failures: number): number {
     return backoffDelayMs(REQUEST_BACKOFF, failures, this.#options.random);
   }
-
 
   #onProtocolError(cause: RollcallError): void {
     const operation = this.#outbox.isolatePoisonOperation();
@@ -482,7 +479,6 @@ export class Connection {
     this.#stream.close();
     this.#keepAlive(false);
   }
-
 
   readonly #createTimeoutError = (operation: Operation): RollcallError =>
     operationTimeoutError(

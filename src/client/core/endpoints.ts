@@ -8,7 +8,7 @@ import { type Backoff, backoffDelayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
 import { type ClusterEpoch, isSameEpoch } from '../../model/cluster-epoch.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
-import { RECONNECT_BACKOFF } from './time.js';
+import { RECONNECT_BACKOFF } from './timers.js';
 
 /** Retry interval for an endpoint that belongs to another cluster. */
 const FOREIGN_RETRY_MS = 30_000;

@@ -19,13 +19,14 @@ import { realTimers } from '../../lib/time/system-clock.js';
 import { type ClusterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
-import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../rpc/definitions.js';
-import { fromErrorDetail } from '../../rpc/failure.js';
+import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
+import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../rpc/service-definitions.js';
 import {
   classifyMemberCertificateError,
   describeMemberTlsError,
 } from '../../security/tls/error-messages.js';
+import { runOutsideContext } from './async-context.js';
 import type {
   Channel,
   ChannelFactory,
@@ -34,9 +35,8 @@ import type {
   StreamHandler,
   UnaryCallOptions,
 } from './channel.js';
-import { runOutsideContext } from './context.js';
+import { type ChannelSecurity, HOST_MISMATCH, type SecurityProvider } from './channel-security.js';
 import { connectionLostError } from './operation.js';
-import { type ChannelSecurity, HOST_MISMATCH, type SecurityProvider } from './security.js';
 import { addNamespaceHeader, addTokenHeader, TokenGuard } from './token.js';
 
 type SessionCall = ClientDuplexStream<Outgoing<wire.StreamRequest>, wire.StreamResponse>;

@@ -4,7 +4,7 @@
  */
 import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { ClientLogger } from '../types.js';
-import { bindAsyncContext } from './context.js';
+import { bindAsyncContext } from './async-context.js';
 
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 const ignore = (): void => undefined;

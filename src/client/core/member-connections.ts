@@ -8,15 +8,15 @@ import type { MemberInfo } from '../../gen/index.js';
 import { backoffDelayMs } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
-import { services } from '../../rpc/definitions.js';
-import { messageWithoutCode } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import { services } from '../../rpc/service-definitions.js';
 import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';
 import type { Endpoints } from './endpoints.js';
 import { ObservableValue } from './observable.js';
 import { connectionLostError, foreignClusterError } from './operation.js';
-import { DeadlineTimer, LATE_MS } from './time.js';
+import { DeadlineTimer, LATE_MS } from './timers.js';
 
 export interface MemberConnectionsOptions {
   readonly endpoints: Endpoints;

@@ -17,12 +17,12 @@ import {
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { NULL_DATA, type TreeNode } from '../../model/node.js';
 import { isWithin, ROOT } from '../../model/path.js';
-import { fromEventsMessage, fromNodeMessage } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
-import { messageWithoutCode } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
+import { fromEventsMessage, fromNodeMessage } from '../../rpc/proto-conversions.js';
+import { codec } from '../../rpc/service-definitions.js';
 import type * as api from '../types.js';
-import { check, checkRequest } from './validate.js';
+import { check, checkRequest } from './validate-arguments.js';
 
 export type OperationBody = Outgoing<
   Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'operation'>

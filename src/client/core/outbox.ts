@@ -10,7 +10,7 @@
 import type * as wire from '../../gen/index.js';
 import { type FailureOutcome, RollcallError } from '../../model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../model/limits.js';
-import { messageWithoutCode } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import { onAbort } from './deadline.js';
 import {
   abortedError,

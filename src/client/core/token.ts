@@ -5,14 +5,14 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
-import { parseToken, validateTokenCharacters } from '../../codec/token.js';
+import { parseToken, validateTokenCharacters } from '../../codec/api-token.js';
 import { extractHost, isLoopback } from '../../lib/net/address.js';
 import { Secret } from '../../lib/secret.js';
 import { RollcallError } from '../../model/errors.js';
 import { findTokenNamespace } from '../../model/namespace.js';
-import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
+import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
-import { bindAsyncContext } from './context.js';
+import { bindAsyncContext } from './async-context.js';
 import { NOOP_LOGGER } from './log.js';
 
 /**

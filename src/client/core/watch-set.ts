@@ -3,14 +3,14 @@
  * request IDs, retries after a rejection, and stream-wide events such as bookmarks and staleness.
  */
 
-import { toFilterKey } from '../../catalog/filter.js';
+import { toFilterKey } from '../../catalog/instance-filter.js';
 import type * as wire from '../../gen/index.js';
 import { backoffDelayMs } from '../../lib/backoff.js';
 import type { Cancel, Random, Time } from '../../lib/environment.js';
 import { realTimers } from '../../lib/time/system-clock.js';
 import type { RollcallError } from '../../model/errors.js';
-import { toFilterMessage } from '../../rpc/convert.js';
-import { fromErrorDetail } from '../../rpc/failure.js';
+import { fromErrorDetail } from '../../rpc/error-conversion.js';
+import { toFilterMessage } from '../../rpc/proto-conversions.js';
 import type { WatchDescription } from '../types.js';
 import {
   classifyErrorResponse,
@@ -22,7 +22,7 @@ import {
 } from './operation.js';
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
 import type { StreamActivity } from './session-stream.js';
-import { REQUEST_BACKOFF } from './time.js';
+import { REQUEST_BACKOFF } from './timers.js';
 import type { TreeWatch, WatchConnection } from './watch.js';
 
 export interface WatchSetOptions {

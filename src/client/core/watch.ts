@@ -15,7 +15,7 @@ import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
 import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
 import { NO_ROOT, type PathPrefix, toTreeChanges, toTreeNode } from './operation.js';
-import { checkFunction, invalidArgumentError } from './validate.js';
+import { checkFunction, invalidArgumentError } from './validate-arguments.js';
 
 /** The operations that a watch needs from its connection. */
 export interface WatchConnection {

@@ -4,7 +4,7 @@
  * that names it. An invalid service setting is ignored.
  */
 
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import {
   BOUNDED_LOAD_RANGE,
   OFF,
@@ -24,7 +24,7 @@ import type {
   RetryConfig,
 } from '../balancers/config.js';
 import { isPolicyName } from '../balancers/policies.js';
-import { check, checkObject } from '../core/validate.js';
+import { check, checkObject } from '../core/validate-arguments.js';
 import type { BalancingOptions, DiscoverOptions, ServiceSettingsView } from '../types.js';
 
 type RangeTable<T> = { readonly [K in keyof T]-?: SettingRange };

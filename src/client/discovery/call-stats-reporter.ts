@@ -16,7 +16,7 @@ import {
   EARLY_CALL_REPORT_BURST,
 } from '../../model/limits.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { DeadlineTimer } from '../core/time.js';
+import { DeadlineTimer } from '../core/timers.js';
 import { EARLY_CALL_REPORT_MS } from '../limits.js';
 
 type Report = Outgoing<CallReport>;

@@ -19,11 +19,11 @@ import {
   checkSignal,
   checkText,
   checkTimeout,
-} from '../core/validate.js';
+} from '../core/validate-arguments.js';
 import type * as api from '../types.js';
-import { LoadBalancer } from './balancing.js';
 import { checkBalancingOptions, resolveBalancingConfig } from './balancing-config.js';
 import type { CallStatsEntry, CallStatsReporter } from './call-stats-reporter.js';
+import { LoadBalancer } from './load-balancer.js';
 import { type RunFunction, runWithRetries } from './retrying-call.js';
 import { ServiceCache, type ServiceCacheDeps } from './service-cache.js';
 

@@ -8,20 +8,20 @@ import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getClusterId, isSameCluster } from '../../catalog/epoch-compare.js';
-import { toFilterKey } from '../../catalog/filter.js';
+import { toFilterKey } from '../../catalog/instance-filter.js';
 import { decodeInstance, encodeInstance, instancePath } from '../../codec/instance.js';
-import { asString, type JsonObject, parseObject } from '../../codec/json.js';
-import { decodeSettings } from '../../codec/settings.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import { asString, type JsonObject, parseObject } from '../../codec/untrusted-json.js';
 import type { Time } from '../../lib/environment.js';
 import { writeFileAtomic } from '../../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
 import { DISK_CACHE_FILE_BYTES_MAX, DISK_CACHE_FILES_MAX } from '../../model/client-limits.js';
-import { asRevision } from '../../model/ids.js';
+import { asRevision } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
 import type { Override } from '../../model/node.js';
 import { validateName } from '../../model/path.js';
-import { fromStatMessage } from '../../rpc/convert.js';
-import { DeadlineTimer } from '../core/time.js';
+import { fromStatMessage } from '../../rpc/proto-conversions.js';
+import { DeadlineTimer } from '../core/timers.js';
 import type * as api from '../types.js';
 
 export interface DiskCacheDeps {

@@ -19,7 +19,13 @@ import { isRollcallError, isTimeout, RollcallError } from '../../model/errors.js
 import type { Instance } from '../../model/instance.js';
 import { onAbort } from '../core/deadline.js';
 import { abortedError } from '../core/operation.js';
-import { check, checkFunction, checkOptions, checkSignal, checkTimeout } from '../core/validate.js';
+import {
+  check,
+  checkFunction,
+  checkOptions,
+  checkSignal,
+  checkTimeout,
+} from '../core/validate-arguments.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
 
 /**

@@ -3,8 +3,9 @@
  * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
  * which source the list comes from. Load balancing is done elsewhere.
  */
-import type { InstanceChange } from '../../catalog/changes.js';
+
 import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
+import type { InstanceChange } from '../../catalog/instance-changes.js';
 import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Cancel, Time } from '../../lib/environment.js';

@@ -8,7 +8,7 @@
  * percentage.
  */
 import type { RetryConfig } from '../balancers/config.js';
-import { SlidingCounts } from './window.js';
+import { SlidingCounts } from './sliding-window.js';
 
 type RetryBudgetConfig = Pick<RetryConfig, 'budgetPercent' | 'minRetries'>;
 

@@ -8,7 +8,7 @@ import { createSharedDeadline } from '../core/deadline.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { createAbortableIterator, ObservableValue } from '../core/observable.js';
 import { abortedError } from '../core/operation.js';
-import { checkFunction, checkOptions } from '../core/validate.js';
+import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import { type AcquiredLock, acquire, type WaitOptions } from './lock.js';
 import type { RecipeDeps } from './shared-session.js';

@@ -7,7 +7,7 @@ import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.
 import type { Cause } from '../../model/event.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
-import { EndSignal } from '../core/context.js';
+import { EndSignal } from '../core/async-context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
 import type { Entropy } from '../core/entropy.js';
 import { AuthErrorTracker } from '../core/log.js';
@@ -17,7 +17,7 @@ import {
   ignoreErrorCodes,
   sessionEndedError,
 } from '../core/operation.js';
-import { checkFunction, checkOptions, validateTimeout } from '../core/validate.js';
+import { checkFunction, checkOptions, validateTimeout } from '../core/validate-arguments.js';
 import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
 import type { RecipeDeps } from './shared-session.js';
 import {

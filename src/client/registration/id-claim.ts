@@ -4,7 +4,7 @@
  * because its session may stay alive for other registrations.
  */
 
-import { nextCandidateId } from '../../catalog/spec.js';
+import { nextCandidateId } from '../../catalog/registration-spec.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import type { Time } from '../../lib/environment.js';
@@ -13,15 +13,15 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
+import { TransactionBuilder } from '../core/node-operations.js';
 import { planGet } from '../core/operation.js';
-import { TransactionBuilder } from '../core/tree-calls.js';
-import { check, checkRequest, checkState } from '../core/validate.js';
+import { check, checkRequest, checkState } from '../core/validate-arguments.js';
 import {
   planDeregister,
   planRegister,
   planUpdate,
   type RegisterResult,
-} from '../discovery/catalog.js';
+} from '../discovery/catalog-operations.js';
 import type { CallOptions, InstancePatch } from '../types.js';
 
 /**

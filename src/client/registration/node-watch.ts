@@ -4,7 +4,7 @@ import { DELIBERATE_REMOVAL_MESSAGES } from '../../codec/leave-reason.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { TreeWatch, type WatchConnection } from '../core/watch.js';
-import type { RegisterResult } from '../discovery/catalog.js';
+import type { RegisterResult } from '../discovery/catalog-operations.js';
 import type { TreeChange, WatchEvent } from '../types.js';
 
 export interface InstanceNodeListener {

@@ -11,16 +11,20 @@ import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceSpec, InstanceState } from '../../model/instance.js';
 import { DRAIN_WAIT_MS_MIN } from '../../model/limits.js';
+import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
-import { EndSignal } from '../core/context.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operation.js';
-import { checkNonNegativeInteger, checkOptions } from '../core/validate.js';
-import { planDeregister, planUpdate, type RegisterResult } from '../discovery/catalog.js';
+import { checkNonNegativeInteger, checkOptions } from '../core/validate-arguments.js';
+import {
+  planDeregister,
+  planUpdate,
+  type RegisterResult,
+} from '../discovery/catalog-operations.js';
 import type * as api from '../types.js';
-import type { DetectedAddress } from './address/detect.js';
+import type { DetectedAddress } from './address/address-detector.js';
 import {
   applyPatch,
   type ClaimOptions,

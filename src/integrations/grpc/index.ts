@@ -3,5 +3,5 @@
  * connections and registers nothing.
  */
 export type { HealthOptions } from './health.js';
-export { installResolver, type ResolverOptions } from './install.js';
+export { installResolver, type ResolverOptions } from './resolver.js';
 export type { GrpcLibrary, ServiceEndpoint } from './shared-discovery.js';

@@ -4,7 +4,7 @@
  */
 import type { ServiceConfig } from '@grpc/grpc-js';
 import { isRoutable, route } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import type { Discovery, Instance, InstanceSet } from '../../client/index.js';
 
 export interface ServiceUpdate {

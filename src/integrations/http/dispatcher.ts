@@ -18,7 +18,7 @@ import {
 } from '../../model/error-classification.js';
 import { isTimeout } from '../../model/errors.js';
 import { getHttpAddress, rewriteLocation, rewriteLocationHeaders } from './address.js';
-import { ServicePools } from './pools.js';
+import { ServicePools } from './connection-pools.js';
 
 type Request = Dispatcher.DispatchOptions;
 type Done = () => void;

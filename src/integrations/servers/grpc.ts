@@ -19,7 +19,7 @@ import {
   listenError,
   type ServeOptions,
   type ServerAdapter,
-} from './apps.js';
+} from './app-types.js';
 
 const ALL_INTERFACES = '::';
 

@@ -11,5 +11,5 @@ export type {
   HttpServerLike,
   RunningServer,
   ServeOptions,
-} from './apps.js';
+} from './app-types.js';
 export { serve } from './serve.js';

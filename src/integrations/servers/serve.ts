@@ -28,9 +28,9 @@ import {
   type RunningServer,
   type ServeOptions,
   type ServerAdapter,
-} from './apps.js';
+} from './app-types.js';
 import { startGrpcServer } from './grpc.js';
-import { ServedApp } from './served.js';
+import { ServedApp } from './served-app.js';
 
 /** Signals that a process cannot handle. */
 const UNCATCHABLE_SIGNALS: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP']);

@@ -8,7 +8,7 @@ import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { HTTP_WAIT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
 import type { CompatRequest } from '../http-common/compat-api.js';
-import { DATACENTER } from './entries.js';
+import { DATACENTER } from './json-entries.js';
 
 /** The wait time of a blocking query that does not specify `wait`. */
 const WAIT_MS_DEFAULT = 300_000;

@@ -4,11 +4,11 @@
  */
 
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type CompatApi, type CompatRoute, createErrorMapper } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
-import { agentRoutes } from './agent.js';
-import { CATALOG_ROUTES } from './catalog.js';
+import { agentRoutes } from './agent-endpoints.js';
+import { CATALOG_ROUTES } from './catalog-endpoints.js';
 import { CheckAllowlist } from './check-allowlist.js';
 import { ConsulHealthChecker } from './health-checker.js';
 import { toPrincipal } from './query-options.js';

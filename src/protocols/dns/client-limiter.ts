@@ -7,7 +7,7 @@ import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/ad
 import type { Instance } from '../../model/instance.js';
 import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from './limits.js';
 import type { CachedService } from './service-cache.js';
-import type { Reply } from './wire/reply.js';
+import type { Reply } from './wire/record-encoder.js';
 
 /** Loopback, link-local and private ranges, which are not routable from the internet. */
 export const PRIVATE_RANGES = [

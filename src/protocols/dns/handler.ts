@@ -8,7 +8,7 @@ import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { parseDuration } from '../../lib/duration.js';
 import { isRollcallError } from '../../model/errors.js';
-import type { ProtocolContext } from '../../server/protocol.js';
+import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
   type DnsClient,
@@ -20,9 +20,9 @@ import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { DnsServiceCache } from './service-cache.js';
 import { WatchedServiceIndex } from './service-index.js';
 import { RCODE, type Rcode } from './wire/codes.js';
-import { writeErrorResponse, writeResponse } from './wire/message.js';
-import { type DnsQuestion, type DnsRejection, parseQuery } from './wire/question.js';
-import type { Reply } from './wire/reply.js';
+import { type DnsQuestion, type DnsRejection, parseQuery } from './wire/query-parser.js';
+import type { Reply } from './wire/record-encoder.js';
+import { writeErrorResponse, writeResponse } from './wire/response-writer.js';
 import { Zone } from './zone.js';
 
 export const DEFAULT_ZONE = 'rollcall.internal';

@@ -7,7 +7,7 @@
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { Instance } from '../../model/instance.js';
-import type { AccessChecker } from '../../server/service.js';
+import type { AccessChecker } from '../../server/member-api.js';
 
 type Instances = readonly Instance[];
 

@@ -10,8 +10,8 @@ import { groupBy } from '../../lib/collections/group-by.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { RollcallError } from '../../model/errors.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
-import type { Attachment, Delivery } from '../../server/service.js';
-import type { ServiceIndex } from './names.js';
+import type { Attachment, Delivery } from '../../server/member-api.js';
+import type { ServiceIndex } from './name-parser.js';
 
 const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
 const RETRY_DELAY_MS = 250;

@@ -6,11 +6,11 @@
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import { servicePath } from '../../codec/instance.js';
 import { extractHost, type IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import type { Service } from '../../server/service.js';
+import type { Service } from '../../server/member-api.js';
 import type { DnsClient } from './client-limiter.js';
 import {
   parseHostAddresses,
@@ -18,9 +18,9 @@ import {
   toSrvTargets,
   UNWEIGHTED,
   uniqueAddresses,
-} from './instances.js';
+} from './instance-selection.js';
 import { DNS_CACHED_REPLIES_MAX } from './limits.js';
-import { formatAddressName, type ParsedName, parseName } from './names.js';
+import { formatAddressName, type ParsedName, parseName } from './name-parser.js';
 import type { DnsServiceCache } from './service-cache.js';
 import type { WatchedServiceIndex } from './service-index.js';
 import {
@@ -31,8 +31,13 @@ import {
   type Rcode,
   TYPE,
 } from './wire/codes.js';
-import type { DnsQuestion } from './wire/question.js';
-import { type Reply, type ReplyContent, type ResourceRecord, writeReply } from './wire/reply.js';
+import type { DnsQuestion } from './wire/query-parser.js';
+import {
+  type Reply,
+  type ReplyContent,
+  type ResourceRecord,
+  writeReply,
+} from './wire/record-encoder.js';
 
 export interface ZoneOptions {
   readonly service: Service;

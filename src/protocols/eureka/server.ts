@@ -6,9 +6,9 @@
 import type { TtlCaller } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
 import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
-import { toStateEnum } from '../../rpc/convert.js';
-import { fromJson } from '../../rpc/json.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
+import { toStateEnum } from '../../rpc/proto-conversions.js';
+import { fromJson } from '../../rpc/proto-json.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import {
   type CompatApi,
   type CompatDeps,
@@ -19,18 +19,18 @@ import {
 } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
 import {
-  encodeApplication,
-  encodeApplications,
-  encodeInstance,
-  type Format,
-} from './applications.js';
-import {
   EUREKA_METADATA_TAG,
   isOutdated,
   parseEurekaStatus,
   parseRegistration,
-} from './instance.js';
+} from './instance-conversion.js';
 import { parseInstanceBody } from './request-body.js';
+import {
+  encodeApplication,
+  encodeApplications,
+  encodeInstance,
+  type Format,
+} from './response-encoders.js';
 
 /** Chooses the response format. Clients that do not ask for JSON expect XML. */
 function negotiateFormat({ headers }: Pick<CompatRequest, 'headers'>): Format {

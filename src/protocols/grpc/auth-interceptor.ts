@@ -5,8 +5,9 @@ import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import type { TokenIdentity } from '../../model/access.js';
 import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
-import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
-import type { GrpcContext } from './context.js';
+import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
+import type { GrpcContext } from './adapter-context.js';
+import { toCallStatus } from './error-status.js';
 import { getIdentities, getPeerAddress } from './principal.js';
 import {
   type AnyCall,
@@ -14,7 +15,6 @@ import {
   type AnyReply,
   rejectCall,
 } from './recovery-interceptor.js';
-import { toCallStatus } from './status.js';
 
 const AUTHORIZATION_HEADER = 'authorization';
 const TOKEN_IDENTITY_PREFIX = 'token:';

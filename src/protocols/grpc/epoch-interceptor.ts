@@ -6,10 +6,10 @@
 
 import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
-import { codec, HISTORY_HEADER } from '../../rpc/definitions.js';
-import type { WatchStart } from '../../server/service.js';
+import { codec, HISTORY_HEADER } from '../../rpc/service-definitions.js';
+import type { WatchStart } from '../../server/member-api.js';
+import { type CallStatus, toCallStatus } from './error-status.js';
 import type { AnyCall, AnyHandler, AnyReply } from './recovery-interceptor.js';
-import { type CallStatus, toCallStatus } from './status.js';
 
 export class EpochInterceptor {
   readonly #token: string;

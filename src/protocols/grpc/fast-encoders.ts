@@ -5,17 +5,17 @@
  */
 
 import { expectOutcome, expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
-import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree.js';
+import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree-operations.js';
 import type * as wire from '../../gen/index.js';
 import * as tags from '../../gen/tags.js';
+import type { CreatedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../model/event.js';
-import type { Revision } from '../../model/ids.js';
+import type { Revision } from '../../model/id-types.js';
 import { type NodeStat, NULL_DATA, type Override, type TreeNode } from '../../model/node.js';
-import type { CreatedOutcome, SetDataOutcome } from '../../model/outcome.js';
-import { EVENT_TYPES, NODE_KINDS } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { MessageWriter } from '../../rpc/message-writer.js';
+import { EVENT_TYPES, NODE_KINDS } from '../../rpc/proto-conversions.js';
+import { MessageWriter } from '../../rpc/protobuf-writer.js';
+import { codec } from '../../rpc/service-definitions.js';
 
 export function writeStat(writer: MessageWriter, field: number, stat: NodeStat): void {
   const start = writer.begin(field);

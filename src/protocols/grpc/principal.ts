@@ -4,7 +4,7 @@
  */
 import type { Principal } from '../../api/member-fanout.js';
 import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
-import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
+import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
 
 interface PeerConnection {
   getPeer(): string;

@@ -6,9 +6,9 @@
 import type { FaultHandler } from '../../api/fault-isolation.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method } from '../../rpc/message-types.js';
-import type { ProtocolMetrics } from '../../server/protocol.js';
-import { type CallStatus, toCallStatus } from './status.js';
-import type { ServerCall } from './wire/call.js';
+import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
+import { type CallStatus, toCallStatus } from './error-status.js';
+import type { ServerCall } from './wire/server-call.js';
 
 export type AnyCall = Pick<
   ServerCall,

@@ -10,10 +10,10 @@ import descriptor from 'protobufjs/ext/descriptor/index.js';
 import { DESCRIPTORS } from '../../gen/descriptors.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { loadSchema } from '../../rpc/schema.js';
+import { loadSchema } from '../../rpc/protobuf-schema.js';
+import { toCallStatus } from './error-status.js';
 import { MalformedRequest, withSafeDecoders } from './recovery-interceptor.js';
-import { toCallStatus } from './status.js';
-import type { ServerCall } from './wire/call.js';
+import type { ServerCall } from './wire/server-call.js';
 
 const REFLECTION_FILE = 'grpc/reflection/v1/reflection.proto';
 

@@ -4,20 +4,20 @@
  * registration, which the client renews with heartbeats to any member.
  */
 
-import { getDrainWaitMs } from '../../api/catalog.js';
+import { getDrainWaitMs } from '../../api/catalog-operations.js';
 import type { StreamRegistration } from '../../api/stream-registration.js';
 import type { TtlCaller } from '../../api/ttl-registration.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { toInstanceMessage } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import type { GrpcContext, LongCall } from './context.js';
+import { toInstanceMessage } from '../../rpc/proto-conversions.js';
+import { codec } from '../../rpc/service-definitions.js';
+import type { GrpcContext, LongCall } from './adapter-context.js';
 import { getPeerAddress, getPrincipal } from './principal.js';
 import type { AnyReply } from './recovery-interceptor.js';
 import { StreamWriter } from './stream-writer.js';
 import { createCallFinisher, getCallTimeoutMs } from './unary-calls.js';
-import type { ServerCall } from './wire/call.js';
+import type { ServerCall } from './wire/server-call.js';
 
 export function handleRegisterStream(
   { streamRegistrations, epochInterceptor, longCalls, deps }: GrpcContext,

@@ -11,21 +11,21 @@ import { HealthImplementation } from 'grpc-health-check';
 import type { Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
-import { services } from '../../rpc/definitions.js';
-import type { BoundListener } from '../../rpc/listen.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
-import type { Service } from '../../server/service.js';
+import { services } from '../../rpc/service-definitions.js';
+import type { BoundListener } from '../../rpc/tcp-listener.js';
+import type { Service } from '../../server/member-api.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
+import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
-import { listenForClients } from '../listener.js';
-import { createContext, type GrpcContext } from './context.js';
+import { createContext, type GrpcContext } from './adapter-context.js';
+import { shuttingDownError, toCallStatus } from './error-status.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX } from './limits.js';
 import { getIdentities } from './principal.js';
 import { withSafeDecoders } from './recovery-interceptor.js';
 import { handleReflection, reflectionServices } from './reflection.js';
-import { createServiceBindings } from './services.js';
-import { shuttingDownError, toCallStatus } from './status.js';
-import { toTrailers } from './wire/call.js';
+import { createServiceBindings } from './service-bindings.js';
 import { WireServer } from './wire/connection.js';
+import { toTrailers } from './wire/server-call.js';
 
 /**
  * HTTP/2 keepalive settings: each connection is pinged every `everyMs`, and closed if it does not

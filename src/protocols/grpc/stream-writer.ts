@@ -6,12 +6,12 @@
 import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
 import type { RollcallError } from '../../model/errors.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
-import type { Attachment, AttachOptions, Delivery } from '../../server/service.js';
-import type { GrpcContext, LongCall } from './context.js';
+import type { Attachment, AttachOptions, Delivery } from '../../server/member-api.js';
+import type { GrpcContext, LongCall } from './adapter-context.js';
+import { type CallStatus, toCallStatus } from './error-status.js';
 import { getPrincipal } from './principal.js';
-import { type CallStatus, toCallStatus } from './status.js';
-import type { ServerCall } from './wire/call.js';
 import { getSendBudget, type SendBudget } from './wire/send-budget.js';
+import type { ServerCall } from './wire/server-call.js';
 
 export interface WritableCall {
   readonly connection: object;

@@ -4,23 +4,26 @@
  * chunk by chunk, as the client reads them.
  */
 import type { SubscriptionEncoder } from '../../api/subscription-buffer.js';
-import type { InstanceChange } from '../../catalog/changes.js';
-import { type BacklogBatch, InstanceEventTranslator } from '../../catalog/event-translator.js';
+import type { InstanceChange } from '../../catalog/instance-changes.js';
+import {
+  type BacklogBatch,
+  InstanceEventTranslator,
+} from '../../catalog/instance-event-translator.js';
 import { readSettingsView } from '../../catalog/service-view.js';
-import type { ServiceSnapshot } from '../../catalog/snapshot.js';
+import type { ServiceSnapshot } from '../../catalog/snapshot-assembler.js';
 import * as wire from '../../gen/index.js';
 import * as tags from '../../gen/tags.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { EventBatch } from '../../model/event.js';
-import type { Revision } from '../../model/ids.js';
+import type { Revision } from '../../model/id-types.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import { toInstanceMessage, toWireMs } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { MessageWriter } from '../../rpc/message-writer.js';
-import type { EncodedInstanceCache } from './instance-bytes.js';
+import { toInstanceMessage, toWireMs } from '../../rpc/proto-conversions.js';
+import { MessageWriter } from '../../rpc/protobuf-writer.js';
+import { codec } from '../../rpc/service-definitions.js';
+import type { EncodedInstanceCache } from './encoded-instance-cache.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from './limits.js';
 import { chunkByBytes } from './watch-encoder.js';
 

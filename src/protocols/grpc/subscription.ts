@@ -10,24 +10,24 @@
  * `EffectiveFeed`, which sends the instances with routing applied.
  */
 
-import { parseInstanceFilter, validateServiceName } from '../../api/catalog.js';
+import { parseInstanceFilter, validateServiceName } from '../../api/catalog-operations.js';
 import type { Principal } from '../../api/member-fanout.js';
 import { getRejection } from '../../api/operation.js';
 import { SubscriptionBuffer } from '../../api/subscription-buffer.js';
-import type { EffectiveView } from '../../catalog/effective-view.js';
+import type { EffectiveView } from '../../catalog/effective-instances.js';
 import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, overloadedError, RollcallError } from '../../model/errors.js';
-import { asRevision } from '../../model/ids.js';
+import { asRevision } from '../../model/id-types.js';
 import type { InstanceFilter } from '../../model/instance.js';
-import type { Delivery, WatchStart } from '../../server/service.js';
-import type { GrpcContext } from './context.js';
-import { EffectiveFeed, type FeedStart } from './effective-feed.js';
+import type { Delivery, WatchStart } from '../../server/member-api.js';
+import type { GrpcContext } from './adapter-context.js';
 import { SUBSCRIPTIONS_WAITING_MAX } from './limits.js';
 import { getPrincipal } from './principal.js';
+import { EffectiveFeed, type FeedStart } from './routed-instance-feed.js';
 import { AttachedCall } from './stream-writer.js';
 import { SubscribeEncoder } from './subscribe-encoder.js';
-import type { ServerCall } from './wire/call.js';
+import type { ServerCall } from './wire/server-call.js';
 
 type Call = ServerCall<wire.SubscribeRequest, unknown>;
 

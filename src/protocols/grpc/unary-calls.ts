@@ -22,14 +22,14 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
   SLOW_REQUEST_MS,
 } from '../../model/limits.js';
-import type { ProtocolMetrics } from '../../server/protocol.js';
-import type { Attachment, Delivery, Request, Service } from '../../server/service.js';
+import type { Attachment, Delivery, Request, Service } from '../../server/member-api.js';
+import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
+import { toCallStatus } from './error-status.js';
 import { CALLERS_PER_CONNECTION_MAX } from './limits.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from './principal.js';
 import type { AnyCall, AnyReply } from './recovery-interceptor.js';
-import { toCallStatus } from './status.js';
-import type { ServerCall } from './wire/call.js';
 import { getSendBudget, type SendBudget } from './wire/send-budget.js';
+import type { ServerCall } from './wire/server-call.js';
 
 /** An operation together with its method name for metrics. */
 type NamedOperation = Operation & { readonly name: string };

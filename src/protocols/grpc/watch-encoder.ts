@@ -3,23 +3,23 @@
  * same path, so its encoded form is cached for the lifetime of the batch.
  */
 
-import { UTF8_BYTES_PER_CHAR_MAX } from '../../api/cluster.js';
+import { UTF8_BYTES_PER_CHAR_MAX } from '../../api/cluster-operations.js';
 import { getRejection } from '../../api/operation.js';
-import { toWatchRequest } from '../../api/tree.js';
-import type { SharedFilter } from '../../catalog/shared-filter.js';
+import { toWatchRequest } from '../../api/tree-operations.js';
+import type { SharedFilter } from '../../catalog/shared-watch-filter.js';
 import type * as wire from '../../gen/index.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import type { Override, TreeNode } from '../../model/node.js';
-import { toSnapshotNodeMessage, toWireMs } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
-import type { Delivery, WatchStart } from '../../server/service.js';
-import type { GrpcContext } from './context.js';
+import { toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
+import { codec } from '../../rpc/service-definitions.js';
+import type { Delivery, WatchStart } from '../../server/member-api.js';
+import type { GrpcContext } from './adapter-context.js';
 import { encodeMessage, writeWatchEvents } from './fast-encoders.js';
 import { AttachedCall } from './stream-writer.js';
-import type { ServerCall } from './wire/call.js';
+import type { ServerCall } from './wire/server-call.js';
 
 /**
  * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.

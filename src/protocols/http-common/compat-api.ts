@@ -10,9 +10,9 @@ import type { Operation } from '../../api/operation.js';
 import type { TtlRegistrations } from '../../api/ttl-registration.js';
 import type { Time } from '../../lib/environment.js';
 import type { ErrorCode, RollcallError } from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import type { Service } from '../../server/service.js';
+import type { Service } from '../../server/member-api.js';
 
 /** One request to a compatibility API. */
 export interface CompatRequest {

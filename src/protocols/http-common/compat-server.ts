@@ -15,7 +15,7 @@ import { SharedBudget } from '../../admission/fair-share.js';
 import { CatalogCache } from '../../api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { withLocalClient } from '../../api/local-client.js';
-import { authorize } from '../../api/member.js';
+import { authorize } from '../../api/member-operations.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { TtlRegistrations } from '../../api/ttl-registration.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
@@ -29,14 +29,14 @@ import {
   HTTP_STALL_TIMEOUT_MS,
 } from '../../model/limits.js';
 import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
-import { createEnvironment } from '../environment.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import {
   type Client,
   connectionLimitError,
   isFromThisMachine,
   listenForClients,
-} from '../listener.js';
+} from '../client-listener.js';
+import { createEnvironment } from '../environment.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import type {
   CompatApi,

@@ -6,8 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { extractHost, formatRemoteAddress, isLoopback } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
-import { RejectionLogThrottle } from '../../security/log-throttle.js';
-import type { ProtocolContext } from '../../server/protocol.js';
+import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import type { ProtocolContext } from '../../server/protocol-adapter.js';
 
 /**
  * Maximum length of a DNS name. The logged host name is truncated to it, because a header can be

@@ -12,11 +12,11 @@ import { formatHostPort, isLoopback, unmapIpv4 } from '../../lib/net/address.js'
 import { RollcallError } from '../../model/errors.js';
 import { UI_SESSION_HEADER } from '../../model/ui-headers.js';
 import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
-import type { ProtocolContext } from '../../server/protocol.js';
-import type { Service } from '../../server/service.js';
+import type { Service } from '../../server/member-api.js';
+import type { ProtocolContext } from '../../server/protocol-adapter.js';
+import { isFromThisMachine } from '../client-listener.js';
 import { parseHostName } from '../http-common/host-check.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
-import { isFromThisMachine } from '../listener.js';
 import { type UiSession, UiSessions } from './ui-sessions.js';
 
 export interface HttpClient {

@@ -9,8 +9,8 @@ import type { Socket } from 'node:net';
 import { UnauthorizedConnections } from '../../admission/unauthorized-connections.js';
 import { formatRemoteAddress } from '../../lib/net/address.js';
 import type { AdmittedConnection } from '../../server/connection-limiter.js';
-import type { Service } from '../../server/service.js';
-import { toAdmittedConnection } from '../listener.js';
+import type { Service } from '../../server/member-api.js';
+import { toAdmittedConnection } from '../client-listener.js';
 import { HTTP_CONNECTIONS_MAX } from './limits.js';
 
 export class HttpConnectionAdmission {

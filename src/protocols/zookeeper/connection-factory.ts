@@ -10,19 +10,19 @@ import { encodeBody } from '../../codec/command.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Cancel } from '../../lib/environment.js';
 import type { Create } from '../../model/command.js';
-import { NO_INDEX } from '../../model/ids.js';
+import { NO_INDEX } from '../../model/id-types.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { READ } from '../../model/node.js';
-import type { ProtocolContext } from '../../server/protocol.js';
-import type { Request, ServiceStatus } from '../../server/service.js';
+import type { Request, ServiceStatus } from '../../server/member-api.js';
+import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
+import { StaleConnectionCloser, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
 import { ZooKeeperConnection, type ZooKeeperTransport } from './connection.js';
-import { StaleConnectionCloser, TrafficStats, type ZooKeeperContext } from './context.js';
 import { CuratorEnabledFlag } from './curator-enabled-flag.js';
-import { submitAsMember } from './four-letter/collect.js';
+import { submitAsMember } from './four-letter/collect-stats.js';
 import { PasswordThrottle } from './identity.js';
-import { ReplyWriter } from './jute/replies.js';
-import { RESERVED_PATHS } from './requests.js';
+import { ReplyWriter } from './jute/reply-writer.js';
+import { RESERVED_PATHS } from './request-translator.js';
 
 type ConnectionFactoryOptions = Pick<
   ProtocolContext,

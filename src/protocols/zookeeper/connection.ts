@@ -7,12 +7,12 @@
 import { encodeBody } from '../../codec/command.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { NO_SESSION, type Revision } from '../../model/ids.js';
+import { NO_SESSION, type Revision } from '../../model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
 import { ROOT } from '../../model/path.js';
-import type { Attachment, Delivery, Sink } from '../../server/service.js';
-import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './context.js';
-import { collectStats, FourLetterWriter } from './four-letter/collect.js';
+import type { Attachment, Delivery, Sink } from '../../server/member-api.js';
+import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
+import { collectStats, FourLetterWriter } from './four-letter/collect-stats.js';
 import {
   formatWordResponse,
   isPublicWord,
@@ -23,8 +23,8 @@ import type { ConnectionStats, WatcherStats } from './four-letter/stats.js';
 import { type AcceptedClient, Handshake } from './handshake.js';
 import { Identity } from './identity.js';
 import { FrameDecoder } from './jute/framing.js';
-import { prepareNames } from './jute/replies.js';
-import { decodeConnect } from './jute/requests.js';
+import { prepareNames } from './jute/reply-writer.js';
+import { decodeConnect } from './jute/request-decoder.js';
 import { UNAUTHORIZED_FRAME_BYTES_MAX, ZOOKEEPER_FRAME_BYTES_MAX } from './limits.js';
 import { RequestProcessor } from './request-processor.js';
 

@@ -12,16 +12,16 @@
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
 import { readSettingsView } from '../../catalog/service-view.js';
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import { decodeInstance, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
-import { parseObject } from '../../codec/json.js';
+import { parseObject } from '../../codec/untrusted-json.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { asRevision, type Revision, type SessionId } from '../../model/ids.js';
+import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import type { QueryResult } from '../../server/query.js';
-import type { Attachment, Delivery, WatchScope } from '../../server/service.js';
+import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
+import type { QueryResult } from '../../server/read-query-types.js';
 import { isConditional, ServiceRouting } from './service-routing.js';
 
 /** Called when the data that clients read at these paths has changed, although the tree has not. */

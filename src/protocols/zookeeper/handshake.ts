@@ -13,10 +13,10 @@ import {
   NO_SESSION,
   type Revision,
   type SessionId,
-} from '../../model/ids.js';
+} from '../../model/id-types.js';
 import { SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
-import type { Attachment, Delivery } from '../../server/service.js';
-import type { ZooKeeperContext } from './context.js';
+import type { Attachment, Delivery } from '../../server/member-api.js';
+import type { ZooKeeperContext } from './adapter-context.js';
 import type { Identity } from './identity.js';
 import type { ConnectRequest } from './jute/messages.js';
 

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { validateIdentities } from '../../codec/command.js';
-import { CONTROL_CHARACTER } from '../../codec/fields.js';
+import { CONTROL_CHARACTER } from '../../codec/command-field-codecs.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import { AUTH_FAILURES_TRACKED_MAX } from '../../model/limits.js';
 import { AuthFailureBackoff } from '../../security/auth/failure-backoff.js';

@@ -6,17 +6,17 @@
 
 import { assert } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
-import { asRevision, NO_SESSION, type Revision } from '../../model/ids.js';
+import { asRevision, NO_SESSION, type Revision } from '../../model/id-types.js';
 import { SLOW_REQUEST_MS } from '../../model/limits.js';
-import type { Query, QueryResult } from '../../server/query.js';
 import type {
   Attachment,
   Delivery,
   ReadRequest,
   Request,
   WriteRequest,
-} from '../../server/service.js';
-import type { TrafficStats, ZooKeeperContext } from './context.js';
+} from '../../server/member-api.js';
+import type { Query, QueryResult } from '../../server/read-query-types.js';
+import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
 import {
@@ -30,10 +30,10 @@ import {
   RECONFIG_DISABLED,
   toZooKeeperCode,
   UNIMPLEMENTED,
-} from './jute/codes.js';
+} from './jute/error-codes.js';
 import type { RequestType, SetWatchesRequest, ZooKeeperRequest } from './jute/messages.js';
 import { PING_XID } from './jute/opcodes.js';
-import { decodeRequest } from './jute/requests.js';
+import { decodeRequest } from './jute/request-decoder.js';
 import { ZOOKEEPER_REQUESTS_BYTES_MAX, ZOOKEEPER_REQUESTS_MAX } from './limits.js';
 import {
   createNoOpRead,
@@ -41,14 +41,14 @@ import {
   isWrite,
   type RequestPosition,
   translateRequest,
-} from './requests.js';
+} from './request-translator.js';
 import {
   type ReplyContext,
   type RequestResult,
   writeEmptyResponse,
   writeError,
   writeResponse,
-} from './responses.js';
+} from './response-encoder.js';
 import {
   getWatchKind,
   KINDS_BY_WATCHER_TYPE,

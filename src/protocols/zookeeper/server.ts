@@ -5,9 +5,9 @@
 
 import type { Socket } from 'node:net';
 import { formatHostPort, unmapIpv4 } from '../../lib/net/address.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
+import { type Client, listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
-import { type Client, listenForClients } from '../listener.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import type { ZooKeeperTransport } from './connection.js';
 import { ZooKeeperConnectionFactory } from './connection-factory.js';

@@ -10,7 +10,7 @@ import {
   receivesTraffic,
   route,
 } from '../../catalog/routing.js';
-import { getSide } from '../../catalog/split.js';
+import { getSide } from '../../catalog/traffic-split.js';
 import type { Split } from '../../model/split.js';
 
 interface Group {

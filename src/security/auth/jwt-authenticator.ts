@@ -12,8 +12,8 @@ import type {
   JWTVerifyOptions,
   JWTVerifyResult,
 } from 'jose';
-import { CONTROL_CHARACTER, validateText } from '../../codec/fields.js';
-import { isInlineKeySet, validateKeysUrl } from '../../codec/issuer.js';
+import { CONTROL_CHARACTER, validateText } from '../../codec/command-field-codecs.js';
+import { isInlineKeySet, validateKeysUrl } from '../../codec/jwt-issuer.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';

@@ -5,7 +5,7 @@
  * attacker cannot lock out its owner.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { parseToken } from '../../codec/token.js';
+import { parseToken } from '../../codec/api-token.js';
 import type { Logger } from '../../lib/environment.js';
 import {
   type IssuerRule,
@@ -15,7 +15,7 @@ import {
   type TokenRule,
 } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
-import { RejectionLogThrottle } from '../log-throttle.js';
+import { RejectionLogThrottle } from '../rejection-log-throttle.js';
 import { AuthFailureBackoff } from './failure-backoff.js';
 import { JwtAuthenticator } from './jwt-authenticator.js';
 

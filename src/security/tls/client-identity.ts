@@ -3,7 +3,7 @@
  * certificate, or reports why it is not trusted.
  */
 import type { TLSSocket } from 'node:tls';
-import { CONTROL_CHARACTER, validateText } from '../../codec/fields.js';
+import { CONTROL_CHARACTER, validateText } from '../../codec/command-field-codecs.js';
 import { describeClientCertificateError } from './error-messages.js';
 import { parseClientIdentities } from './uri-identity.js';
 

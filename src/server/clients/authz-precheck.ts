@@ -10,14 +10,14 @@ import { decodeBody, encodeBody } from '../../codec/command.js';
 import type { Clock } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { Envelope, RemoveRule, SetRule } from '../../model/command.js';
-import { asRevision, NO_SESSION } from '../../model/ids.js';
+import type { RejectedOutcome } from '../../model/command-outcome.js';
+import { asRevision, NO_SESSION } from '../../model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   PENDING_BYTES_MAX,
   UNAUTHORIZED_CALLS_MAX,
 } from '../../model/limits.js';
 import { toNamespaceRoot } from '../../model/namespace.js';
-import type { RejectedOutcome } from '../../model/outcome.js';
 import { ROOT } from '../../model/path.js';
 import { allowsUnauthenticatedPeers } from '../../model/peer-messages.js';
 import type { ServiceImpact } from '../../state/rbac/revocation.js';
@@ -30,7 +30,7 @@ import type {
   ReadRequest,
   Request,
   WriteRequest,
-} from '../service.js';
+} from '../member-api.js';
 import {
   ClientConnection,
   type ConnectionHandler,
@@ -38,7 +38,7 @@ import {
   type SessionBinding,
   type Slot,
 } from './connection.js';
-import type { ReadScheduler } from './reads.js';
+import type { ReadScheduler } from './read-scheduler.js';
 
 type Sender = Omit<Envelope, 'origin'>;
 

@@ -12,7 +12,7 @@ import {
   withinFairShare,
 } from '../../admission/fair-share.js';
 import type { CallWindow } from '../../catalog/service-health.js';
-import { getStageKey, parseSplit } from '../../catalog/split.js';
+import { getStageKey, parseSplit } from '../../catalog/traffic-split.js';
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
 import { CallTimes, type CallTimesRow, validateCallTimes } from '../../lib/latency-histogram.js';
@@ -48,7 +48,7 @@ import {
   CALLS_PER_REPORT_MAX,
   SPLIT_REPORTERS_MAX,
 } from '../limits.js';
-import type { AttachOptions } from '../service.js';
+import type { AttachOptions } from '../member-api.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 
 const MINUTE_MS = 60_000;

@@ -7,12 +7,12 @@
 import { quotaKey } from '../../admission/fair-share.js';
 import { unreachable } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
+import type { SessionAttached } from '../../model/command-outcome.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
-import { NO_SESSION, type Revision, type SessionId } from '../../model/ids.js';
+import { NO_SESSION, type Revision, type SessionId } from '../../model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX, RETRY_AFTER_MS } from '../../model/limits.js';
 import { resolveNamespaceRoot, stripNamespaceRoot, toClientPath } from '../../model/namespace.js';
-import type { SessionAttached } from '../../model/outcome.js';
 import { ROOT } from '../../model/path.js';
 import { withEventPath } from '../../state/node-event.js';
 import type {
@@ -26,8 +26,8 @@ import type {
   SessionEnd,
   Sink,
   WatchStart,
-} from '../service.js';
-import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch.js';
+} from '../member-api.js';
+import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch-types.js';
 import { ReportLimiter } from './call-stats.js';
 import { withRelativePath } from './queries.js';
 
@@ -200,7 +200,6 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#reportLimiter;
   }
 
-
   submit(requests: readonly Request[]): void {
     for (const request of requests) {
       if (this.#isClosed) return;
@@ -237,7 +236,6 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#urgent = [];
     this.#handler.closed(this);
   }
-
 
   /** Registers a new request. The returned slot reserves its position in the response order. */
   open(id: number, deadlineMs: number, work?: ReadRequest | WatchStart): Slot {
@@ -338,7 +336,6 @@ export class ClientConnection implements Attachment, Subscriber {
       if (slot.work !== undefined && slot.done === undefined) yield slot;
   }
 
-
   /**
    * Appends a delivery to the outbox. Used for events, and for responses on unordered connections.
    */
@@ -422,7 +419,6 @@ export class ClientConnection implements Attachment, Subscriber {
   scheduleCatchUp(): void {
     this.#handler.markDirty(this);
   }
-
 
   /**
    * Writes the responses and events that are ready to the protocol adapter. Heartbeat

@@ -7,15 +7,15 @@
 import type { HealthInput } from '../../catalog/service-health.js';
 import { getExpectedCount } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
-import { decodeSettings } from '../../codec/settings.js';
+import { decodeSettings } from '../../codec/service-settings.js';
 import type { Departure } from '../../model/audit-records.js';
 import type { TreeEvent } from '../../model/event.js';
-import type { Revision } from '../../model/ids.js';
+import type { Revision } from '../../model/id-types.js';
 import { type DisplayState, getDisplayState } from '../../model/instance.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
-import type { StateCounts } from '../query.js';
-import { InstanceLosses } from './connection-losses.js';
+import type { StateCounts } from '../read-query-types.js';
+import { InstanceLosses } from './instance-losses.js';
 
 const EMPTY_BYTES = new Uint8Array();
 

@@ -1,5 +1,5 @@
 /**
- * Executes read queries against the current state with the client's permissions. `reads.ts` decides
+ * Executes read queries against the current state with the client's permissions. `read-scheduler.ts` decides
  * when a query may run. Items that the client may not read are omitted from lists, and denied if
  * requested by name.
  */
@@ -10,7 +10,7 @@ import { unreachable } from '../../lib/assert.js';
 import { formatHostPort } from '../../lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../model/audit-records.js';
-import { NO_INDEX, NO_SESSION, type Revision } from '../../model/ids.js';
+import { NO_INDEX, NO_SESSION, type Revision } from '../../model/id-types.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX, UNPAGED_RESPONSE_BYTES_MAX } from '../../model/limits.js';
 import {
@@ -26,14 +26,14 @@ import { type InstanceOverride, NO_NAMES, READ, type TreeNode, WRITE } from '../
 import { compareNames, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import { isAllowedByEntries } from '../../state/acl.js';
-import type { RecordedDeparture } from '../../state/departures.js';
-import type { SuspectInfo } from '../../state/service-members.js';
+import type { RecordedDeparture } from '../../state/departed-instances.js';
+import type { SuspectInfo } from '../../state/service-instance-reader.js';
 import type { Tree } from '../../state/state-machine.js';
-import type { Registrant } from '../../state/tables.js';
+import type { Registrant } from '../../state/state-tables.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
-import type { PointRead, Query, QueryResult } from '../query.js';
+import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
-import type { WatchHub } from '../watches/watch-hub.js';
+import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { InstanceCounts } from './instance-counts.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';

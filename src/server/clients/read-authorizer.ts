@@ -10,7 +10,7 @@ import { qualifyPath } from '../../model/namespace.js';
 import { READ } from '../../model/node.js';
 import { parentPath, ROOT } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
-import type { AccessChecker } from '../service.js';
+import type { AccessChecker } from '../member-api.js';
 
 export interface AccessDenial {
   readonly identities: readonly string[];

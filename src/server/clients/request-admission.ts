@@ -11,7 +11,7 @@ import { unreachable } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import { minVersionForCommand } from '../../model/cluster-version.js';
 import type { CommandBody, CommandKind, Envelope } from '../../model/command.js';
-import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
+import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   PENDING_BYTES_MAX,
@@ -33,15 +33,15 @@ import type {
   ShareSessionRequest,
   WatchStart,
   WriteRequest,
-} from '../service.js';
-import type { Tuning } from '../tuning.js';
-import type { WatchHub } from '../watches/watch-hub.js';
+} from '../member-api.js';
+import type { Tuning } from '../tuning-parameters.js';
+import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { AuthzPrecheck } from './authz-precheck.js';
 import type { CallStatsStore } from './call-stats.js';
 import { type ClientConnection, notApplied, type SessionBinding, type Slot } from './connection.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
-import type { ReadScheduler } from './reads.js';
-import type { SessionReporter, SessionTracker } from './sessions.js';
+import type { ReadScheduler } from './read-scheduler.js';
+import type { SessionReporter, SessionTracker } from './session-tracking.js';
 
 /** The queue of writes that have been admitted but not applied yet. */
 interface ChangeQueue {

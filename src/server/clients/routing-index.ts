@@ -4,10 +4,10 @@
  * first read, and is then kept up to date from applied events.
  */
 
-import { decodeInstances } from '../../catalog/filter.js';
+import { decodeInstances } from '../../catalog/instance-filter.js';
 import { getEffectiveInstances, needsRouting } from '../../catalog/routing.js';
 import { InstanceList, readSettingsView, type SettingsView } from '../../catalog/service-view.js';
-import { parseSplit } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import {
   decodeInstance,
   isInstancePath,

@@ -2,7 +2,7 @@
 import { evaluateHealth } from '../../catalog/service-health.js';
 import type { Clock } from '../../lib/environment.js';
 import type { ServiceHealth } from '../../model/service-health.js';
-import type { ClusterCallCounts } from './call-counts.js';
+import type { ClusterCallCounts } from './cluster-call-counts.js';
 import type { InstanceCounts } from './instance-counts.js';
 
 interface HealthReaderDeps {

@@ -12,11 +12,11 @@ import { quorumSize } from '../../model/membership.js';
 import type { ConfiguredMember } from '../../model/raft-log.js';
 import type { Credentials } from '../../security/tls/credentials.js';
 import { ANY_MEMBER } from '../../security/tls/uri-identity.js';
-import { resolveHostPort } from '../../transport/address.js';
+import { resolveHostPort } from '../../transport/address-resolution.js';
 import { probeMember } from '../../transport/bootstrap.js';
-import type { BootstrapMessage } from '../../transport/grpc/service.js';
+import type { BootstrapMessage } from '../../transport/grpc/peer-service.js';
 import { PeerAuthenticator } from '../../transport/peer-auth.js';
-import type { DataDirSummary } from './survivor.js';
+import type { DataDirSummary } from './surviving-data-dir.js';
 
 /** The credentials with which the cluster's members authenticate each other. */
 export interface PeerAuthConfig {

@@ -13,6 +13,7 @@ import {
   PRIVATE_DIR_MODE,
 } from '../../lib/fs/directories.js';
 import { RollcallError } from '../../model/errors.js';
+import { lockDirectory } from '../../storage/data-dir-lock.js';
 import {
   isIgnorableEntry,
   lockAndFinishSwap,
@@ -20,7 +21,6 @@ import {
   replaceData,
   SCRATCH_PREFIX,
 } from '../../storage/data-dir-swap.js';
-import { lockDirectory } from '../../storage/lock.js';
 import { readDataDirIdentity } from '../data-dir.js';
 
 export interface NewDataDir {

@@ -5,7 +5,7 @@
 
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
-import type { Index } from '../../model/ids.js';
+import type { Index } from '../../model/id-types.js';
 import type {
   CheckpointMeta,
   CheckpointRow,
@@ -17,10 +17,10 @@ import type {
 import type { Tree } from '../../state/state-machine.js';
 import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointStore } from '../../storage/checkpoint-store.js';
-import { generateMemberId, type Identity } from '../../storage/identity.js';
-import { createCryptoRandom, openStorage } from '../../storage/open.js';
+import { generateMemberId, type Identity } from '../../storage/member-identity.js';
+import { createCryptoRandom, openStorage } from '../../storage/open-storage.js';
 import { RESTORE_BATCH_BYTES } from '../limits.js';
-import type { ReplayedState, Survivor } from './survivor.js';
+import type { ReplayedState, Survivor } from './surviving-data-dir.js';
 
 export interface NewEpochOptions {
   readonly clusterEpoch: ClusterEpoch;

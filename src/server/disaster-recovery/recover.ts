@@ -26,7 +26,7 @@ import {
   rankByLogProgress,
   replayLog,
   type Survivor,
-} from './survivor.js';
+} from './surviving-data-dir.js';
 
 export interface RecoverOptions extends ClusterDownCheckOptions {
   /** The surviving data directories. */
@@ -43,7 +43,7 @@ export interface RecoverOptions extends ClusterDownCheckOptions {
 }
 
 export type { PeerAuthConfig } from './ensure-cluster-down.js';
-export type { DataDirSummary } from './survivor.js';
+export type { DataDirSummary } from './surviving-data-dir.js';
 
 export interface Recovery {
   readonly summaries: readonly DataDirSummary[];

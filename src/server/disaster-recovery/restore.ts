@@ -8,17 +8,17 @@
 import { join } from 'node:path';
 import { openBackup } from '../../backup/backup-file.js';
 import type { BackupHeader } from '../../codec/checkpoint.js';
+import { isNodeRow } from '../../codec/checkpoint-row.js';
 import { readNodeKindAt } from '../../codec/node-row.js';
-import { isNodeRow } from '../../codec/row.js';
 import type { Clock } from '../../lib/environment.js';
 import { type ClusterEpoch, initialEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
-import { asIndex, type Revision } from '../../model/ids.js';
+import { asIndex, type Revision } from '../../model/id-types.js';
 import type { CheckpointRow, ConfiguredMember } from '../../model/raft-log.js';
 import { replaceDigestPart } from '../../state/dirty-tracking.js';
 import type { Tree } from '../../state/state-machine.js';
 import { computeClusterId } from '../../transport/bootstrap.js';
-import { LoadingTree } from '../replica/recovery.js';
+import { LoadingTree } from '../replica/startup-recovery.js';
 import { withNewDataDir } from './new-data-dir.js';
 import {
   createNewSelf,
@@ -27,7 +27,7 @@ import {
   saveChanges,
   toSingleMemberConfiguration,
 } from './new-epoch.js';
-import { firstIndexAfter } from './survivor.js';
+import { firstIndexAfter } from './surviving-data-dir.js';
 
 export interface RestoreOptions {
   /** Path of the backup file, or "-" for standard input. */

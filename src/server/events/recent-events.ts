@@ -17,10 +17,10 @@ import {
   type RecentEvents as RecentEventList,
 } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
-import { NO_INDEX, type Revision } from '../../model/ids.js';
+import { NO_INDEX, type Revision } from '../../model/id-types.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
-import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departures.js';
+import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departed-instances.js';
 import type { ApplyResult, State } from '../../state/state-machine.js';
 import {
   BULK_CHANGE_EVENTS_MAX,

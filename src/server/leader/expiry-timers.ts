@@ -10,13 +10,13 @@
  */
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
-import type { SessionId } from '../../model/ids.js';
+import type { SessionId } from '../../model/id-types.js';
 import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { SessionReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
-import type { Reapable } from '../../state/view.js';
+import type { Reapable } from '../../state/state-queries.js';
 import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
 
 export type TimedSession = Pick<

@@ -12,21 +12,29 @@
  * timeout, a large service is evaluated less often, and services are evaluated round-robin.
  */
 
-import { getSide, parseSplit } from '../../catalog/split.js';
-import { type Suspect, type SuspectPolicy, selectSuspects } from '../../catalog/suspects.js';
+import {
+  type Suspect,
+  type SuspectPolicy,
+  selectSuspects,
+} from '../../catalog/suspect-selection.js';
+import { getSide, parseSplit } from '../../catalog/traffic-split.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
-import { decodeSettings } from '../../codec/settings.js';
+import { decodeSettings } from '../../codec/service-settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { UpdateSuspect } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
-import { NO_SESSION, type SessionId } from '../../model/ids.js';
+import { NO_SESSION, type SessionId } from '../../model/id-types.js';
 import { isHealthy } from '../../model/instance.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { parentPath } from '../../model/path.js';
 import { NO_SETTINGS } from '../../model/settings.js';
-import type { AddressClaim, ServiceMember, SuspectInfo } from '../../state/service-members.js';
+import type {
+  AddressClaim,
+  ServiceMember,
+  SuspectInfo,
+} from '../../state/service-instance-reader.js';
 import type { State } from '../../state/state-machine.js';
-import { addressKey } from '../../state/suspects.js';
+import { addressKey } from '../../state/suspect-instances.js';
 import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
 

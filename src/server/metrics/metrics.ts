@@ -5,7 +5,7 @@
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { RecentMax, registerCustomMetric, type Sample } from './custom-collector.js';
-import { METRIC_TABLE } from './metric-table.js';
+import { METRIC_TABLE } from './metric-definitions.js';
 import type { ScrapeSnapshot } from './scrape-snapshot.js';
 import { type CompletedRequest, SlowRequests } from './slow-requests.js';
 

@@ -3,7 +3,7 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getExpectedCount } from '../../codec/balancing-fields.js';
 import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
-import { decodeSettings } from '../../codec/settings.js';
+import { decodeSettings } from '../../codec/service-settings.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
@@ -15,17 +15,17 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, ROOT } from '../../model/path.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { CallerCounts } from '../../model/subscribers.js';
-import type { NodePage } from '../../state/listing.js';
+import type { NodePage } from '../../state/node-listing.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic } from '../../transport/transport.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
-import { countSubscribers } from '../clients/subscribers.js';
+import { countSubscribers } from '../clients/subscriber-status.js';
 import type { ConnectionLimiter, Traffic } from '../connection-limiter.js';
-import type { CoreComponents } from '../core.js';
 import type { DepartureCount } from '../events/recent-events.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { Member } from '../member.js';
-import type { MemberView } from '../service.js';
+import type { MemberView } from '../member-api.js';
+import type { CoreComponents } from '../member-core.js';
 
 export interface ScrapeSnapshot {
   /** The cluster epoch that the member serves. */

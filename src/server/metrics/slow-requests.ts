@@ -8,7 +8,7 @@ import { decodeBody } from '../../codec/command.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { SlowRequest } from '../../model/diagnostics.js';
 import { SLOW_REQUESTS_PER_MINUTE } from '../limits.js';
-import type { ReadRequest, Request, WriteRequest } from '../service.js';
+import type { ReadRequest, Request, WriteRequest } from '../member-api.js';
 import { insertIfAmongLargest } from './largest-nodes.js';
 
 const MINUTE_MS = 60_000;

@@ -9,7 +9,7 @@
 import { encodeCheckpointMeta, encodeRows } from '../../codec/checkpoint.js';
 import type { Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
-import type { Index } from '../../model/ids.js';
+import type { Index } from '../../model/id-types.js';
 import { CHECKPOINT_HELD_MS } from '../../model/limits.js';
 import type { CheckpointMeta, CheckpointRow, SnapshotMeta } from '../../model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
@@ -21,8 +21,8 @@ import type { RowSlice } from '../../storage/state-database.js';
 import type { LogStore } from '../../storage/wal.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
 import { CHECKPOINT_HELD_LOG_BYTES_MAX } from '../limits.js';
-import type { Tuning } from '../tuning.js';
-import type { Applier } from './applier.js';
+import type { Tuning } from '../tuning-parameters.js';
+import type { Applier } from './log-applier.js';
 
 export interface CheckpointerOptions {
   readonly store: CheckpointStore;

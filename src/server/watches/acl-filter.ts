@@ -8,13 +8,13 @@
 import { isInstancePath, reduceToHostPort } from '../../codec/instance.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { EventBatch, TreeEvent } from '../../model/event.js';
-import { asRevision, NO_SESSION, type SessionId } from '../../model/ids.js';
+import { asRevision, NO_SESSION, type SessionId } from '../../model/id-types.js';
 import { HISTORY_EVENTS_MAX } from '../../model/limits.js';
 import { type NodeStat, READ, type TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import type { Tree } from '../../state/state-machine.js';
-import type { WatchScope } from '../service.js';
-import type { Channel, Watch } from './watch.js';
+import type { WatchScope } from '../member-api.js';
+import type { Channel, Watch } from './watch-types.js';
 
 export class WatchAclFilter {
   readonly #tree: Tree;

@@ -6,7 +6,7 @@
  */
 import { servicePath } from '../../codec/instance.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../model/command.js';
-import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
+import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { ROOT } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import {
@@ -17,7 +17,8 @@ import {
   authorizeWrite,
   requireGrant,
 } from '../rbac/required-permissions.js';
-import { applyDeregister, applyRegister, applyUpdate } from './catalog.js';
+import { applyExpireOverride, applyOverride } from './instance-override.js';
+import { applyDeregister, applyRegister, applyUpdate } from './instance-registration.js';
 import { applyCreateNamespace, applyRemoveNamespace } from './namespace.js';
 import {
   applyCreate,
@@ -27,11 +28,10 @@ import {
   applyReap,
   applySet,
   applySetAcl,
-} from './nodes.js';
-import { applyExpireOverride, applyOverride } from './override.js';
+} from './node-writes.js';
 import { applySetQuota } from './quota.js';
-import { applyRemoveRule, applySetRule } from './rule.js';
-import { applySettings } from './service.js';
+import { applyRemoveRule, applySetRule } from './rbac-rules.js';
+import { applySettings } from './service-nodes.js';
 import {
   applyAttach,
   applyClose,
@@ -41,7 +41,7 @@ import {
   applyReview,
   applyRevoke,
 } from './session.js';
-import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './suspects.js';
+import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './suspect-instances.js';
 import { applyTransact } from './transact.js';
 
 interface CommandHandler<Body> {

@@ -4,12 +4,12 @@
  */
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { CreateNamespace, RemoveNamespace } from '../../model/command.js';
+import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { extractNamespaceRoot, qualifyPath, toNamespaceRoot } from '../../model/namespace.js';
-import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { NAMESPACES_MAX } from '../limits.js';
-import type { NodeRecord } from '../nodes.js';
-import { checkSubtreeSize, listSubtree } from './nodes.js';
+import type { NodeRecord } from '../node-table.js';
+import { checkSubtreeSize, listSubtree } from './node-writes.js';
 
 export function applyCreateNamespace(body: CreateNamespace, context: ApplyContext): Outcome {
   const { name } = body;

@@ -3,7 +3,7 @@
  * exceed it.
  */
 import type { SetQuota } from '../../model/command.js';
-import type { DoneOutcome, RejectedOutcome } from '../../model/outcome.js';
+import type { DoneOutcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import { countSubtree, type QuotaRecord } from '../quotas.js';

@@ -14,20 +14,20 @@ import type {
   ReviewSession,
   RevokeSession,
 } from '../../model/command.js';
-import { asSessionId } from '../../model/ids.js';
 import type {
   DoneOutcome,
   Outcome,
   RejectedOutcome,
   RemovedOutcome,
   SessionAttached,
-} from '../../model/outcome.js';
+} from '../../model/command-outcome.js';
+import { asSessionId } from '../../model/id-types.js';
 import { comparePaths } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected, type SessionEndCause } from '../apply-context.js';
-import type { NodeRecord } from '../nodes.js';
+import type { NodeRecord } from '../node-table.js';
 import { findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
-import { timeOutSession } from './suspects.js';
+import { timeOutSession } from './suspect-instances.js';
 
 /** Opens a session. A repeated open finds the existing session by its secret and attaches to it. */
 export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {

@@ -12,18 +12,18 @@ import {
   type Transact,
   type TransactOperation,
 } from '../../model/command.js';
-import { CREATE, READ, WRITE } from '../../model/node.js';
 import type {
   CheckedOutcome,
   Outcome,
   RejectedOutcome,
   SetDataOutcome,
   TransactResult,
-} from '../../model/outcome.js';
+} from '../../model/command-outcome.js';
+import { CREATE, READ, WRITE } from '../../model/node.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
-import type { NodeRecord } from '../nodes.js';
-import { isSameData } from '../row-store.js';
-import { applyCreate, applyDelete, applySet } from './nodes.js';
+import { isSameData } from '../node-row-allocator.js';
+import type { NodeRecord } from '../node-table.js';
+import { applyCreate, applyDelete, applySet } from './node-writes.js';
 
 export function applyTransact(body: Transact, context: ApplyContext): Outcome {
   for (const [i, guard] of body.guards.entries()) {

@@ -1,6 +1,7 @@
 /** The access rules of one namespace, and the resolution of identities to roles and grants. */
-import { type Grant, parseGrant } from '../../codec/grant.js';
-import type { RuleRow } from '../../codec/row.js';
+
+import type { RuleRow } from '../../codec/checkpoint-row.js';
+import { type Grant, parseGrant } from '../../codec/rbac-grant.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import {
   BUILT_IN_ROLES,

@@ -6,9 +6,9 @@
  */
 
 import { withinFairShare } from '../../admission/fair-share.js';
-import { formatGrant, grantCovers } from '../../codec/grant.js';
+import type { RuleRow } from '../../codec/checkpoint-row.js';
 import { isAncestorOfInstances } from '../../codec/instance.js';
-import type { RuleRow } from '../../codec/row.js';
+import { formatGrant, grantCovers } from '../../codec/rbac-grant.js';
 import {
   type AccessMode,
   ANONYMOUS_IDENTITY,

@@ -17,13 +17,13 @@ import type {
   TreeOperation,
   UpdateInstance,
 } from '../../model/command.js';
-import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
+import type { RejectedOutcome } from '../../model/command-outcome.js';
+import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
-import type { RejectedOutcome } from '../../model/outcome.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
-import { hasAddress } from '../commands/catalog.js';
+import { hasAddress } from '../commands/instance-registration.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function requireGrant<Body>(verb: Verb, getResource: (body: Body, root: string) => string) {

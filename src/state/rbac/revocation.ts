@@ -5,14 +5,14 @@
  */
 
 import type { RemoveRule, SetRule } from '../../model/command.js';
-import type { SessionId } from '../../model/ids.js';
+import type { SessionId } from '../../model/id-types.js';
 import { extractNamespaceRoot, toNamespaceName, toNamespaceRoot } from '../../model/namespace.js';
 import { lastPathSegment, ROOT } from '../../model/path.js';
 import { isTtlSessionName } from '../../model/session.js';
-import { resolveRule, resolveRuleRemoval } from '../commands/rule.js';
-import { isInstance, type NodeRecord } from '../nodes.js';
+import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
+import { isInstance, type NodeRecord } from '../node-table.js';
 import type { SessionRecord } from '../sessions.js';
-import type { TreeState } from '../tables.js';
+import type { TreeState } from '../state-tables.js';
 import type { RbacPolicy } from './policy.js';
 
 export interface RevokedResources {

@@ -6,7 +6,14 @@
 
 import type { Disk, Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
-import { asIndex, asMemberId, asTerm, type Index, NO_INDEX, NO_TERM } from '../../model/ids.js';
+import {
+  asIndex,
+  asMemberId,
+  asTerm,
+  type Index,
+  NO_INDEX,
+  NO_TERM,
+} from '../../model/id-types.js';
 import type { Configuration, HardState, LogBatch } from '../../model/raft-log.js';
 import {
   getCountField,
@@ -15,15 +22,7 @@ import {
   removeStoredJson,
   withFile,
   writeStoredJson,
-} from '../stored-json.js';
-import {
-  LOG_FORMAT_VERSION,
-  type LogExtent,
-  type LogPosition,
-  LogReplay,
-  type Operation,
-} from './operation.js';
-import { type ScanResult, salvageHardState, scanSegment } from './scan.js';
+} from '../checksummed-json-file.js';
 import {
   createSegment,
   type LogOwner,
@@ -31,6 +30,14 @@ import {
   SegmentWriter,
   segmentName,
 } from './segment.js';
+import { type ScanResult, salvageHardState, scanSegment } from './segment-scan.js';
+import {
+  LOG_FORMAT_VERSION,
+  type LogExtent,
+  type LogPosition,
+  LogReplay,
+  type Operation,
+} from './wal-operations.js';
 
 /**
  * Marker file that records that a log exists. Without it, lost segments would look like a first

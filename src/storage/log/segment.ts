@@ -9,9 +9,15 @@ import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../../codec/byte-buffer.js';
 import { assert } from '../../lib/assert.js';
 import type { Disk, DiskFile } from '../../lib/environment.js';
-import { asIndex, asMemberId, asTerm, type ClusterId, type MemberId } from '../../model/ids.js';
+import {
+  asIndex,
+  asMemberId,
+  asTerm,
+  type ClusterId,
+  type MemberId,
+} from '../../model/id-types.js';
 import type { HardState } from '../../model/raft-log.js';
-import { type LogPosition, type Preamble, writeOperation } from './operation.js';
+import { type LogPosition, type Preamble, writeOperation } from './wal-operations.js';
 
 /**
  * Fixed checksum seed for the first frame (preamble) of each log segment. That frame contains the

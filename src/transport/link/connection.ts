@@ -4,7 +4,7 @@
  * unless the peer applies backpressure.
  */
 import type { Socket } from 'node:net';
-import { decodeHello, decodePeerMessages, encodeHello } from '../../codec/peer.js';
+import { decodeHello, decodePeerMessages, encodeHello } from '../../codec/peer-messages.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import {

@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net';
 import { formatRemoteAddress } from '../../lib/net/address.js';
 import { startResponseTimeout } from '../../lib/time/system-clock.js';
-import type { MemberId } from '../../model/ids.js';
+import type { MemberId } from '../../model/id-types.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import type { Introduction } from '../peer-auth.js';
 import {

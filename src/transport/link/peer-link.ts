@@ -8,10 +8,10 @@ import { connect, type Socket } from 'node:net';
 import type { Logger } from '../../lib/environment.js';
 import type { HostPort } from '../../lib/net/address.js';
 import { startResponseTimeout } from '../../lib/time/system-clock.js';
-import type { MemberId } from '../../model/ids.js';
+import type { MemberId } from '../../model/id-types.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import type { ConfiguredMember } from '../../model/raft-log.js';
-import { resolveHostPort } from '../address.js';
+import { resolveHostPort } from '../address-resolution.js';
 import { type Introduction, type PeerAuthenticator, PeerRejectedError } from '../peer-auth.js';
 import {
   addTraffic,

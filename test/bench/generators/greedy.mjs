@@ -5,7 +5,7 @@
  */
 import http2 from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { codec, services } from '../../../dist/rpc/definitions.js';
+import { codec, services } from '../../../dist/rpc/service-definitions.js';
 import { serveSteps, yieldToMembers } from './generator.mjs';
 
 const MEGABYTE = 1024 * 1024 - 1024;

@@ -5,9 +5,9 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { MEMBER_ENVIRONMENT } from '../../../dist/cli/member/process.js';
+import { MEMBER_ENVIRONMENT } from '../../../dist/cli/member/process-tuning.js';
 import { connect } from '../../../dist/client/index.js';
-import { codec, services } from '../../../dist/rpc/definitions.js';
+import { codec, services } from '../../../dist/rpc/service-definitions.js';
 import { root } from '../../../scripts/staleness.mjs';
 import { age } from '../aging.mjs';
 import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process.js';
+import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
 import { connect } from '../../../src/client/index.js';
 import { VERSION } from '../../../src/gen/version.js';
 import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';

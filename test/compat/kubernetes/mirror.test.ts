@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { KubernetesSource } from '../../../src/cli/commands/mirror/kubernetes-source.js';
-import { Mirror } from '../../../src/cli/commands/mirror/mirror.js';
-import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
+import { Mirror } from '../../../src/cli/commands/mirror/reconciler.js';
+import { fetchDirectly } from '../../../src/cli/fetch-without-proxy.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import {
   type CommandOrReason,

@@ -8,7 +8,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process.js';
+import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
 import { connect, type TlsOptions } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';

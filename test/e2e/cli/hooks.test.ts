@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Registration } from '../../../src/client/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
 import { useSingleMemberCluster } from '../../support/one-member.js';

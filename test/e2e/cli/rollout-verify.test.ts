@@ -14,8 +14,8 @@ import {
   startRollout,
   transitionTo,
   updateRollout,
-} from '../../../src/cli/rollout/apply-step.js';
-import { createCommandVerifier } from '../../../src/cli/rollout/verify.js';
+} from '../../../src/cli/rollout/rollout-controller.js';
+import { createCommandVerifier } from '../../../src/cli/rollout/step-verification.js';
 import type { Client } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';

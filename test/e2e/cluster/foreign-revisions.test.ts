@@ -17,9 +17,14 @@ import {
   type TestContext,
   test,
 } from 'vitest';
-import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
-import { fromErrorDetail } from '../../../src/rpc/failure.js';
+import { fromErrorDetail } from '../../../src/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import {
+  codec,
+  ERROR_TRAILER,
+  HISTORY_HEADER,
+  services,
+} from '../../../src/rpc/service-definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
   createWorkDir,

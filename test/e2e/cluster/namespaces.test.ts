@@ -6,7 +6,7 @@ import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import { errorWith } from '../../support/errors.js';
 import { normalizeOutput } from '../../support/process-output.js';

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
+import { fetchDirectly } from '../../../src/cli/fetch-without-proxy.js';
 import { loadSecureContext } from '../../../src/client/core/secure-context.js';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';

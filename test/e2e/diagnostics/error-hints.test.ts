@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { acceptsConnections } from '../../../src/cli/commands/register/request.js';
+import { acceptsConnections } from '../../../src/cli/commands/register/arguments.js';
 import { CAUSES } from '../../../src/cli/errors.js';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
 import { connect } from '../../support/client.js';
 import { TestCluster } from '../../support/cluster.js';

@@ -9,7 +9,7 @@ import {
   decodeCacheFile,
   encodeCacheFile,
 } from '../../../src/client/discovery/disk-cache.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 import { roundTrip, type Target } from '../target.js';

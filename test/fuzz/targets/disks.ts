@@ -5,12 +5,12 @@
  */
 
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { decodeOperations, writeOperation } from '../../../src/storage/log/operation.js';
-import { scanSegment } from '../../../src/storage/log/scan.js';
 import { SECTOR_BYTES, segmentName } from '../../../src/storage/log/segment.js';
+import { scanSegment } from '../../../src/storage/log/segment-scan.js';
+import { decodeOperations, writeOperation } from '../../../src/storage/log/wal-operations.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage } from '../../../src/storage/open.js';
+import { openMemoryStorage } from '../../../src/storage/open-storage.js';
 import { LAST_INDEX, startMember, storeMember } from '../../support/storage/stored-member.js';
 import {
   createRandom,

@@ -1,7 +1,7 @@
 /** Fuzz target for DNS queries, which any host that reaches the DNS listener can send. */
 import { decode, encode } from 'dns-packet';
-import { writeErrorResponse } from '../../../src/protocols/dns/wire/message.js';
-import { parseQuery } from '../../../src/protocols/dns/wire/question.js';
+import { parseQuery } from '../../../src/protocols/dns/wire/query-parser.js';
+import { writeErrorResponse } from '../../../src/protocols/dns/wire/response-writer.js';
 import type { Target } from '../target.js';
 
 const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>

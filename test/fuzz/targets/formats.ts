@@ -12,24 +12,24 @@ import {
   encodeCheckpointMeta,
   encodeRows,
 } from '../../../src/codec/checkpoint.js';
+import { decodeRow, type StateRow } from '../../../src/codec/checkpoint-row.js';
 import { decodeCommand, encodeBody, encodeCommand } from '../../../src/codec/command.js';
+import { decodeOutcome, encodeOutcome } from '../../../src/codec/command-outcome.js';
 import {
   decodeConfiguration,
   decodeLogBatch,
   encodeConfiguration,
   encodeLogBatch,
 } from '../../../src/codec/log-batch.js';
-import { decodeOutcome, encodeOutcome } from '../../../src/codec/outcome.js';
 import {
   decodeHello,
   decodeMessage,
   decodePeerMessages,
   encodeHello,
   encodeMessage,
-} from '../../../src/codec/peer.js';
-import { decodeRow, type StateRow } from '../../../src/codec/row.js';
+} from '../../../src/codec/peer-messages.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId } from '../../../src/model/ids.js';
+import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
 import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
 import { anyConfiguration, anyLogBatch, anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { anyCommandBody, anyOutcome } from '../../support/codec/command-arbitraries.js';

@@ -8,7 +8,7 @@ import {
   iterateBlockHandles,
   Manifest,
   readFooter,
-} from '../../../src/storage/level/verify.js';
+} from '../../../src/storage/level/verify-checksums.js';
 import { encodeAddedTables, encodeFragment, FULL } from '../../support/storage/level-support.js';
 import type { Target } from '../target.js';
 

@@ -9,16 +9,16 @@ import type * as wire from '../../../src/gen/index.js';
 import type { Messages } from '../../../src/gen/index.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { asMemberId, asSessionId } from '../../../src/model/ids.js';
+import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
 import {
   MalformedRequest,
   withSafeDecoders,
 } from '../../../src/protocols/grpc/recovery-interceptor.js';
-import { getOperationSpec } from '../../../src/protocols/grpc/stream.js';
-import { codec, schema, services } from '../../../src/rpc/definitions.js';
+import { getOperationSpec } from '../../../src/protocols/grpc/session-stream.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { listMessageTypes } from '../../../src/rpc/schema.js';
-import type { Request } from '../../../src/server/service.js';
+import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
+import { codec, schema, services } from '../../../src/rpc/service-definitions.js';
+import type { Request } from '../../../src/server/member-api.js';
 import type { Target } from '../target.js';
 
 type Operation = Outgoing<wire.StreamOperation>;

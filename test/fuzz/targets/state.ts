@@ -4,7 +4,7 @@
  * never throws).
  */
 import { decodeCommand } from '../../../src/codec/command.js';
-import { asRevision, asTerm } from '../../../src/model/ids.js';
+import { asRevision, asTerm } from '../../../src/model/id-types.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { encodeEntry, START_TIME_MS } from '../../support/state/driver.js';

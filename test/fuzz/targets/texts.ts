@@ -3,11 +3,11 @@
  * configuration file.
  */
 
-import { parseSettingsFile } from '../../../src/cli/member/config/file.js';
 import { splitAddress } from '../../../src/cli/member/config/initial-members.js';
 import { parseSettings } from '../../../src/cli/member/config/settings.js';
+import { parseSettingsFile } from '../../../src/cli/member/config/yaml-file.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
-import { decodeSettings, encodeSettings } from '../../../src/codec/settings.js';
+import { decodeSettings, encodeSettings } from '../../../src/codec/service-settings.js';
 import { parseSize } from '../../../src/format/units.js';
 import { parseDuration } from '../../../src/lib/duration.js';
 import { isInRange, parseHostPort, parseIp, parseIpRange } from '../../../src/lib/net/address.js';

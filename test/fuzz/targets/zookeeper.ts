@@ -5,7 +5,10 @@
 
 import { FrameDecoder } from '../../../src/protocols/zookeeper/jute/framing.js';
 import type { RequestPacket } from '../../../src/protocols/zookeeper/jute/messages.js';
-import { decodeConnect, decodeRequest } from '../../../src/protocols/zookeeper/jute/requests.js';
+import {
+  decodeConnect,
+  decodeRequest,
+} from '../../../src/protocols/zookeeper/jute/request-decoder.js';
 import { encodeConnectRequest, encodeRequest, frame } from '../../support/jute.js';
 import {
   CLIENTS,

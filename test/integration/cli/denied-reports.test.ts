@@ -4,7 +4,7 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { startRollout } from '../../../src/cli/rollout/apply-step.js';
+import { startRollout } from '../../../src/cli/rollout/rollout-controller.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/errors.js';
 

@@ -4,7 +4,7 @@
  * process.
  */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { parseSplit } from '../../../src/catalog/split.js';
+import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { describeUndriven } from '../../../src/cli/commands/rollout.js';
 import { createProgram } from '../../../src/cli/program.js';
 import {
@@ -13,8 +13,12 @@ import {
   startRollout,
   transitionTo,
   updateRollout,
-} from '../../../src/cli/rollout/apply-step.js';
-import { changeSplit, readServiceSnapshot, setVersionWeight } from '../../../src/cli/settings.js';
+} from '../../../src/cli/rollout/rollout-controller.js';
+import {
+  changeSplit,
+  readServiceSnapshot,
+  setVersionWeight,
+} from '../../../src/cli/service-settings.js';
 import type { Client, Discovery } from '../../../src/client/index.js';
 import { SPLIT_FIELD_NAMES } from '../../../src/codec/balancing-fields.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';

@@ -3,8 +3,8 @@ import { createServer, type Http2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { plaintextSecurity } from '../../../src/client/core/channel-security.js';
 import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.js';
-import { plaintextSecurity } from '../../../src/client/core/security.js';
 import { until } from '../../support/drill.js';
 
 const NOOP_HANDLERS = {

@@ -3,7 +3,7 @@
  * reports to only one member.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { type Calls, type Client, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 

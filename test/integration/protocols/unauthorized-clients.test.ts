@@ -11,7 +11,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { mentioning } from '../../support/errors.js';
 import { callOn, eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 

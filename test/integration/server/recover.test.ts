@@ -23,11 +23,11 @@ import {
   type DataDirSummary,
   nextGeneration,
   rankByLogProgress,
-} from '../../../src/server/disaster-recovery/survivor.js';
+} from '../../../src/server/disaster-recovery/surviving-data-dir.js';
 import { type MemberConfig, startMember } from '../../../src/server/main.js';
-import { readState } from '../../../src/server/replica/recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
-import { openStorage } from '../../../src/storage/open.js';
+import { readState } from '../../../src/server/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { openStorage } from '../../../src/storage/open-storage.js';
 import { errorWith, mentioning } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 import {

@@ -10,7 +10,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { ClusterEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asIndex, asMemberId, asSessionId, asTerm } from '../../../src/model/ids.js';
+import {
+  asClusterId,
+  asIndex,
+  asMemberId,
+  asSessionId,
+  asTerm,
+} from '../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
 import { type MemberConfig, startMember } from '../../../src/server/main.js';
-import { openStorage } from '../../../src/storage/open.js';
+import { openStorage } from '../../../src/storage/open-storage.js';
 import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
 

@@ -10,7 +10,7 @@ import { afterEach, expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { Logger } from '../../../src/lib/environment.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
-import type { Delivery } from '../../../src/server/service.js';
+import type { Delivery } from '../../../src/server/member-api.js';
 import { freePorts } from '../../support/ports.js';
 
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {} };

@@ -9,7 +9,7 @@
 import { expect, test } from 'vitest';
 import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/model/limits.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import { Cluster } from '../../sim/cluster.js';

@@ -6,7 +6,7 @@
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { checkHistory } from '../../sim/checkers/index.js';
 import { STEP_CHECKS, TRUTH_TAP } from '../../sim/checkers/steps.js';
 import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { asMemberId } from '../../../src/model/ids.js';
+import { asMemberId } from '../../../src/model/id-types.js';
 import {
   computeClusterId,
   describeDifference,

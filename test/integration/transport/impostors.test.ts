@@ -6,9 +6,9 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import { PEER_TEXT_BYTES_MAX } from '../../../src/model/limits.js';
-import { RejectionLogThrottle } from '../../../src/security/log-throttle.js';
+import { RejectionLogThrottle } from '../../../src/security/rejection-log-throttle.js';
 import { encodeEnd } from '../../../src/transport/link/frame.js';
 import {
   createPeerTlsAcceptor,

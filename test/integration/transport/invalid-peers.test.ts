@@ -7,12 +7,12 @@
 import { type ServiceError, status } from '@grpc/grpc-js';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer.js';
+import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer-messages.js';
 import { parseHostPort } from '../../../src/lib/net/address.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/ids.js';
+import { asClusterId } from '../../../src/model/id-types.js';
 import type { PeerHello } from '../../../src/model/peer-messages.js';
-import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
 import type { CloseReason } from '../../../src/transport/link/frame.js';
 import {
   createSocketTransport,

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { isMemberRunning, probeMember } from '../../../src/transport/bootstrap.js';
-import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
 import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
 import { encodeFrame, PREFACE } from '../../../src/transport/link/frame.js';
 import {

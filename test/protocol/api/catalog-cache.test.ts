@@ -9,8 +9,8 @@ import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/api/limits.js';
 import { SharedTicker } from '../../../src/api/shared-ticker.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
-import { asRevision } from '../../../src/model/ids.js';
-import type { Service, Sink } from '../../../src/server/service.js';
+import { asRevision } from '../../../src/model/id-types.js';
+import type { Service, Sink } from '../../../src/server/member-api.js';
 import { connect } from '../../support/client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 

@@ -5,7 +5,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
+import { fetchDirectly } from '../../../src/cli/fetch-without-proxy.js';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 async function serve(): Promise<string> {

@@ -8,7 +8,7 @@ import {
   acceptsConnections,
   findFreePort,
   waitForOpenPort,
-} from '../../../src/cli/commands/register/request.js';
+} from '../../../src/cli/commands/register/arguments.js';
 
 const HOST = '127.0.0.1';
 let server: Server | undefined;

@@ -5,8 +5,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { startRollout } from '../../../src/cli/rollout/apply-step.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { startRollout } from '../../../src/cli/rollout/rollout-controller.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';

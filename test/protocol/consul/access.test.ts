@@ -3,8 +3,8 @@
  * required permission.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { agentRoutes } from '../../../src/protocols/consul/agent.js';
-import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog.js';
+import { agentRoutes } from '../../../src/protocols/consul/agent-endpoints.js';
+import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog-endpoints.js';
 import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';

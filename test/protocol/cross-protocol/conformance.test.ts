@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';

@@ -8,7 +8,7 @@ import type { Client } from '../../../src/client/index.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { NO_AUTH, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { NO_AUTH, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';

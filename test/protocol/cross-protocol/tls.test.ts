@@ -15,11 +15,11 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { PERMISSIONS_ALL } from '../../../src/model/node.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import type { TlsMode } from '../../../src/security/tls/acceptor.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { connect } from '../../support/client.js';
 import {
   type CertKeyPair,

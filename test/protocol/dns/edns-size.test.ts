@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { buildQuery, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

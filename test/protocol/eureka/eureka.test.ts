@@ -5,7 +5,7 @@
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

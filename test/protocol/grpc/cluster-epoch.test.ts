@@ -2,8 +2,8 @@ import { Metadata, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StreamResponse } from '../../../src/gen/index.js';
 import { formatEpochToken } from '../../../src/model/cluster-epoch.js';
-import { HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { HISTORY_HEADER, services } from '../../../src/rpc/service-definitions.js';
 import { Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;

@@ -3,11 +3,11 @@
  * service, with traffic splits and weight rules applied.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { markAsSuspect } from '../../../src/codec/instance.js';
 import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { instanceNode } from '../../support/instance.js';
 import { HttpHarness } from '../../support/protocols/http/harness.js';
 

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { StreamItem } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 

@@ -6,7 +6,7 @@ import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';

@@ -5,7 +5,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';

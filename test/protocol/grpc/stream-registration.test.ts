@@ -7,7 +7,7 @@ import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codec, services } from '../../../src/rpc/definitions.js';
+import { codec, services } from '../../../src/rpc/service-definitions.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog, Sessions } = services;

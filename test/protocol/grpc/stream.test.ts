@@ -1,7 +1,7 @@
 /** Tests the bidirectional gRPC session stream against a real member. */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { codec, services } from '../../../src/rpc/definitions.js';
+import { codec, services } from '../../../src/rpc/service-definitions.js';
 import { eventually, Harness, type SessionStream } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -4,8 +4,8 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { OperationResponse, StreamOperation } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { type CallFailure, Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog } = services;

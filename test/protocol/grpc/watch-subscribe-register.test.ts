@@ -4,7 +4,7 @@
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { eventually, Harness, type MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -17,7 +17,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { HTTP_STREAMS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import {
   type CertKeyPair,
   issueMemberCertificate,

@@ -2,11 +2,11 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { asClusterId } from '../../../src/model/ids.js';
+import { asClusterId } from '../../../src/model/id-types.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
 
 /** Text injected into the error, to distinguish it from other errors with the same status. */

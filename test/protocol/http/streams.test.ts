@@ -3,13 +3,13 @@
  * it missed while disconnected.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { serializeInstance } from '../../../src/protocols/http/routes/instance-json.js';
 import { HTTP_WAITING_MAX } from '../../../src/protocols/http-common/limits.js';
 import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
-import { toInstanceMessage } from '../../../src/rpc/convert.js';
-import { toJson } from '../../../src/rpc/json.js';
+import { toInstanceMessage } from '../../../src/rpc/proto-conversions.js';
+import { toJson } from '../../../src/rpc/proto-json.js';
 import { until } from '../../support/drill.js';
 import {
   type EventStream,
@@ -110,7 +110,7 @@ test('a service stream sends the service settings at the start and whenever they
   await events.next('settings');
   const { harness } = http;
   await harness.call(
-    (await import('../../../src/rpc/definitions.js')).services.Catalog.SetService,
+    (await import('../../../src/rpc/service-definitions.js')).services.Catalog.SetService,
     {
       service: 'set',
       settings: { fields: { expected: '3' } },

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import type { Client } from '../../../src/client/index.js';
-import { createIdGenerator } from '../../../src/client/recipes/ids.js';
+import { createIdGenerator } from '../../../src/client/recipes/id-generator.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { DEFAULT_CLUSTER_NAME } from '../../../src/model/cluster-epoch.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';

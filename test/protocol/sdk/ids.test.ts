@@ -4,7 +4,10 @@
  */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids } from '../../../src/client/index.js';
-import { createIdGenerator, type IdGeneratorDeps } from '../../../src/client/recipes/ids.js';
+import {
+  createIdGenerator,
+  type IdGeneratorDeps,
+} from '../../../src/client/recipes/id-generator.js';
 import { errorWith } from '../../support/errors.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';

@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId } from '../../../src/model/ids.js';
+import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { FakeProcess } from '../../../src/testing/fake-process.js';
-import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
+import { MemoryMember, TEST_TUNING } from '../../../src/testing/memory-member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { until } from '../../support/drill.js';
 

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
 import { mentioning } from '../../support/errors.js';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';

@@ -1,6 +1,6 @@
 /** Tests ZooKeeper requests, and the responses and error codes that client libraries depend on. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import {

@@ -5,7 +5,7 @@
  */
 import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import {

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, until } from '../../support/drill.js';
 import { startServer } from '../../support/integrations/http/support.js';

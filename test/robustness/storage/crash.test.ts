@@ -5,7 +5,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
-import { asIndex } from '../../../src/model/ids.js';
+import { asIndex } from '../../../src/model/id-types.js';
 import type { LogWrite, SnapshotMeta } from '../../../src/model/raft-log.js';
 import type { LogStore } from '../../../src/storage/wal.js';
 import {

@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
 import { divergeState } from '../../support/diverge.js';
 import { redact } from '../../support/redact.js';

@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage, openStorage } from '../../../src/storage/open.js';
+import { openMemoryStorage, openStorage } from '../../../src/storage/open-storage.js';
 import { mutate } from '../../support/storage/mutations.js';
 import {
   LAST_INDEX,
@@ -106,22 +106,25 @@ describe('with in-memory storage', () => {
     ['log-000000000002.wal', 'gone', 'quarantine'],
     ['quarantine.json', 'damaged', 'refused'],
     ['the state', 'damaged', 'quarantine'],
-  ])('when a member\'s storage item "%s" is %s, its next start has the outcome "%s"', async (name, damageKind, expected) => {
-    const disk = new MemoryDisk();
-    const databases = new MemoryStateDatabases();
-    const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
-    const stored = await storeMember(await open(), { trim: true });
-    const names = await disk.list();
-    // Choose the log segment by position, because its number depends on how much of the log was
-    // trimmed.
-    const fileName = name.endsWith('.wal')
-      ? names.filter((file) => file.endsWith('.wal'))[1]!
-      : name;
-    if (name === 'the state') databases.damage('state-1');
-    else if (damageKind === 'gone') disk.deleteOutOfBand(fileName);
-    else disk.overwrite(fileName, new Uint8Array(600).fill(7));
-    expect(await startTwice(open, stored)).toBe(expected);
-  });
+  ])(
+    'when a member\'s storage item "%s" is %s, its next start has the outcome "%s"',
+    async (name, damageKind, expected) => {
+      const disk = new MemoryDisk();
+      const databases = new MemoryStateDatabases();
+      const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
+      const stored = await storeMember(await open(), { trim: true });
+      const names = await disk.list();
+      // Choose the log segment by position, because its number depends on how much of the log was
+      // trimmed.
+      const fileName = name.endsWith('.wal')
+        ? names.filter((file) => file.endsWith('.wal'))[1]!
+        : name;
+      if (name === 'the state') databases.damage('state-1');
+      else if (damageKind === 'gone') disk.deleteOutOfBand(fileName);
+      else disk.overwrite(fileName, new Uint8Array(600).fill(7));
+      expect(await startTwice(open, stored)).toBe(expected);
+    },
+  );
 
   test('a member detects a changed or deleted row of its stored state by a hash check at startup, and quarantines itself', async () => {
     for (let seed = 1; seed <= 40; seed++) {

@@ -6,11 +6,11 @@
  */
 
 import type { CommandBody } from '../../../src/model/command.js';
+import type { Outcome } from '../../../src/model/command-outcome.js';
 import type { ErrorCode, FailureOutcome } from '../../../src/model/errors.js';
 import type { EventBatch } from '../../../src/model/event.js';
 import type { TreeNode } from '../../../src/model/node.js';
-import type { Outcome } from '../../../src/model/outcome.js';
-import type { Query, QueryResult } from '../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
 
 export interface History {
   readonly operations: readonly OperationRecord[];

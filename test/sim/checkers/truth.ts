@@ -8,7 +8,7 @@ import { decodeCommand, peekEnvelope } from '../../../src/codec/command.js';
 import { decodeConfiguration } from '../../../src/codec/log-batch.js';
 import type { Command, EntryContext } from '../../../src/model/command.js';
 import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
-import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/ids.js';
+import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/id-types.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import type { ReportViolation } from '../interfaces.js';
 import type { AppliedEntry, GroundTruth } from './history.js';

@@ -4,8 +4,8 @@
  * written, is never injected, because no member could notice it.
  */
 
-import { type ScanResult, scanSegment } from '../../../src/storage/log/scan.js';
 import { parseSegmentName } from '../../../src/storage/log/segment.js';
+import { type ScanResult, scanSegment } from '../../../src/storage/log/segment-scan.js';
 import type { DiskSpan } from '../../../src/storage/memory-disk.js';
 import type { Row } from '../../../src/storage/state-database.js';
 import type { SimMember } from '../sim-member.js';

@@ -14,8 +14,8 @@ import type {
 import type * as wire from '../../../src/gen/index.js';
 import { type ClusterEpoch, formatEpochToken } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { applyToCatalog, type FakeRegistration } from './fake-catalog.js';
 import { EMPTY_STAT, errorDetail } from './fake-messages.js';
 import { hangUntilTimeout } from './hung-call.js';

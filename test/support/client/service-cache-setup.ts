@@ -5,7 +5,7 @@ import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import type { ClientLogger, DiscoverOptions, InstanceList } from '../../../src/client/index.js';
 import { markAsSuspect } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import { instanceNode } from '../instance.js';
 import { TestTime } from './test-time.js';

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type {
   Configuration,
   ConfiguredMember,

@@ -3,10 +3,10 @@
  */
 import fc from 'fast-check';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
+import type { Outcome } from '../../../src/model/command-outcome.js';
 import { REJECTION_CODES } from '../../../src/model/errors.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
 import type { NodeStat } from '../../../src/model/node.js';
-import type { Outcome } from '../../../src/model/outcome.js';
 import { validateName } from '../../../src/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());

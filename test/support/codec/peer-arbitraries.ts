@@ -1,9 +1,15 @@
 /** fast-check arbitraries for peer messages between members, and a helper that encodes them. */
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodePeerMessage } from '../../../src/codec/peer.js';
+import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
 import { ERROR_CODES } from '../../../src/model/errors.js';
-import { asIndex, asMemberId, asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import {
+  asIndex,
+  asMemberId,
+  asRevision,
+  asSessionId,
+  asTerm,
+} from '../../../src/model/id-types.js';
 import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/model/membership.js';
 import {
   PEER_AUTH_MODES,

@@ -2,10 +2,15 @@
 
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { type Row, type StateRow, writeRowKey, writeRowValue } from '../../../src/codec/row.js';
+import {
+  type Row,
+  type StateRow,
+  writeRowKey,
+  writeRowValue,
+} from '../../../src/codec/checkpoint-row.js';
 import { ACCESS_MODES, type Rule } from '../../../src/model/access.js';
 import { AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
-import { asMemberId, asRevision, asSessionId } from '../../../src/model/ids.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/model/id-types.js';
 import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './command-arbitraries.js';
 
 const count = fc.maxSafeNat();

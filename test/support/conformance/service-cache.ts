@@ -2,7 +2,7 @@
  * Emulates Curator's ServiceCache over the ZooKeeper protocol: reads a service's children and each
  * child once, and rereads a node only after its watch has fired.
  */
-import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import {
   children,
   exists,

@@ -1,6 +1,6 @@
 /** Contract tests for `StateDatabase`, run against LevelDB and the in-memory fake. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type {
   CheckpointMeta,
   Row,

@@ -3,7 +3,7 @@
  * tests in transport.ts.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
 import {
   linkMembers,

@@ -5,7 +5,13 @@
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
+import {
+  asClusterId,
+  asIndex,
+  asMemberId,
+  asTerm,
+  type MemberId,
+} from '../../../src/model/id-types.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
 import type {
   Forward,

@@ -62,11 +62,11 @@ const FAULTS = {
     throwOnce(UnaryCallerPool.prototype, 'getCaller');
   },
   'stream handler': async () => {
-    const { AckValidator } = await importFromBuild('protocols/grpc/stream.js');
+    const { AckValidator } = await importFromBuild('protocols/grpc/session-stream.js');
     throwOnce(AckValidator.prototype, 'recordSent');
   },
   delivery: async () => {
-    const { SessionStream } = await importFromBuild('protocols/grpc/stream.js');
+    const { SessionStream } = await importFromBuild('protocols/grpc/session-stream.js');
     throwOnce(SessionStream.prototype, 'deliver');
   },
   core: async () => {

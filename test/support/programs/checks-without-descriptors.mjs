@@ -5,7 +5,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runHealthCheck } from '../../../dist/cli/check/runner.js';
+import { runHealthCheck } from '../../../dist/cli/check/health-check-runner.js';
 
 const target = JSON.parse(process.argv[2]);
 const stop = new AbortController();

@@ -6,7 +6,7 @@
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
-import { createIdGenerator } from '../../../dist/client/recipes/ids.js';
+import { createIdGenerator } from '../../../dist/client/recipes/id-generator.js';
 import { systemTime } from '../../../dist/lib/time/system-clock.js';
 
 /** Kept short, so that worker numbers are constantly reassigned. */

@@ -5,9 +5,13 @@
 
 import { writeSync } from 'node:fs';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/ids.js';
-import { generateMemberId } from '../../../src/storage/identity.js';
-import { createCryptoRandom, type OpenedLog, openStorage } from '../../../src/storage/open.js';
+import { asClusterId } from '../../../src/model/id-types.js';
+import { generateMemberId } from '../../../src/storage/member-identity.js';
+import {
+  createCryptoRandom,
+  type OpenedLog,
+  openStorage,
+} from '../../../src/storage/open-storage.js';
 import { createMeta, createRow } from '../contract/state-database.js';
 import {
   INITIAL_MEMBERS,

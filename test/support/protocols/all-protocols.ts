@@ -15,7 +15,7 @@ import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { FastForwardClock } from '../fast-forward-clock.js';
 import { freePorts } from '../ports.js';
 import { WAIT_TIMEOUT_MS } from '../timeouts.js';

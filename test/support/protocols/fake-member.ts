@@ -2,9 +2,9 @@
 
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
+import type { Service, ServiceStatus } from '../../../src/server/member-api.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import type { ProtocolContext } from '../../../src/server/protocol.js';
-import type { Service, ServiceStatus } from '../../../src/server/service.js';
+import type { ProtocolContext } from '../../../src/server/protocol-adapter.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 

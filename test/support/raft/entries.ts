@@ -3,7 +3,7 @@
  * tests can compare members' logs.
  */
 
-import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/id-types.js';
 import type { Configuration, EntryBatch, LogBatch, LogWrite } from '../../../src/model/raft-log.js';
 import { lastIndexOfBatch, sliceBatch } from '../../../src/raft/log.js';
 

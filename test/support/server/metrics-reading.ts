@@ -1,7 +1,7 @@
 /** A complete sample of the values that a member collects for a metrics scrape. */
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/ids.js';
+import { asClusterId } from '../../../src/model/id-types.js';
 import type { ScrapeSnapshot } from '../../../src/server/metrics/scrape-snapshot.js';
 
 const SAMPLE_STATS: ScrapeSnapshot['stats'] = {

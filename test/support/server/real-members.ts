@@ -6,10 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { LogEvent } from '../../../src/lib/environment.js';
-import type { Core } from '../../../src/server/core.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Member } from '../../../src/server/member.js';
-import type { Delivery } from '../../../src/server/service.js';
+import type { Delivery } from '../../../src/server/member-api.js';
+import type { Core } from '../../../src/server/member-core.js';
 import { freePorts } from '../ports.js';
 import { WAIT_TIMEOUT_MS } from '../timeouts.js';
 

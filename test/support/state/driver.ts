@@ -19,6 +19,7 @@ import type {
   Register,
   Transact,
 } from '../../../src/model/command.js';
+import type { Outcome } from '../../../src/model/command-outcome.js';
 import {
   asMemberId,
   asRevision,
@@ -26,9 +27,8 @@ import {
   asTerm,
   type Revision,
   type SessionId,
-} from '../../../src/model/ids.js';
+} from '../../../src/model/id-types.js';
 import type { AclEntry, QuotaLimits } from '../../../src/model/node.js';
-import type { Outcome } from '../../../src/model/outcome.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../instance.js';
 

@@ -8,17 +8,23 @@
 import { decodeCommand } from '../../../src/codec/command.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { isRollcallError } from '../../../src/model/errors.js';
-import { asClusterId, asIndex, asMemberId, asRevision, asTerm } from '../../../src/model/ids.js';
+import {
+  asClusterId,
+  asIndex,
+  asMemberId,
+  asRevision,
+  asTerm,
+} from '../../../src/model/id-types.js';
 import type {
   Configuration,
   HardState,
   LogBatch,
   SnapshotMeta,
 } from '../../../src/model/raft-log.js';
-import { recoverMember } from '../../../src/server/replica/recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { recoverMember } from '../../../src/server/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import type { Tree } from '../../../src/state/state-machine.js';
-import type { MemberStorage } from '../../../src/storage/open.js';
+import type { MemberStorage } from '../../../src/storage/open-storage.js';
 import { create, Driver, encodeEntry } from '../state/driver.js';
 import { makeBatchFromEntries } from './wal-support.js';
 

@@ -1,7 +1,7 @@
 /** Fixtures and builders for write-ahead log (WAL) tests. */
 
 import type { Disk, Random } from '../../../src/lib/environment.js';
-import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type {
   Configuration,
   HardState,

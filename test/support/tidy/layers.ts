@@ -38,9 +38,9 @@ const SERVER_PARTS = [
 /** Server files that all server subsystems share. They must not import any subsystem. */
 const SERVER_BASE = [
   'server/limits.ts',
-  'server/service.ts',
-  'server/query.ts',
-  'server/tuning.ts',
+  'server/member-api.ts',
+  'server/read-query-types.ts',
+  'server/tuning-parameters.ts',
   'server/connection-limiter.ts',
   'server/peers.ts',
 ];
@@ -54,10 +54,10 @@ const SUBSYSTEM_IMPORTS = [
   ...SERVER_BASE,
 ];
 const SERVICE_INTERFACES = [
-  'server/service.ts',
-  'server/query.ts',
+  'server/member-api.ts',
+  'server/read-query-types.ts',
   'server/connection-limiter.ts',
-  'server/protocol.ts',
+  'server/protocol-adapter.ts',
   'server/metrics/metrics.ts',
 ];
 /**
@@ -74,7 +74,7 @@ const ADAPTER_RULES = {
     'rpc',
     'gen',
     'lib/time',
-    'protocols/listener.ts',
+    'protocols/client-listener.ts',
     'protocols/tls-mux.ts',
     'protocols/request-scheduler.ts',
     'protocols/environment.ts',
@@ -82,7 +82,7 @@ const ADAPTER_RULES = {
     'protocols/http-common',
     'security/auth/token-authenticator.ts',
     'security/auth/failure-backoff.ts',
-    'security/log-throttle.ts',
+    'security/rejection-log-throttle.ts',
   ],
   types: SERVICE_INTERFACES,
 };
@@ -149,8 +149,8 @@ export const LAYERS: readonly Layer[] = [
       'model',
       'state',
       'storage/file-disk.ts',
-      'server/service.ts',
-      'server/protocol.ts',
+      'server/member-api.ts',
+      'server/protocol-adapter.ts',
       'server/limits.ts',
       'server/disk',
       'server/metrics',
@@ -207,9 +207,9 @@ export const LAYERS: readonly Layer[] = [
       'codec',
       'catalog',
       'gen',
-      'rpc/convert.ts',
-      'rpc/definitions.ts',
-      'rpc/failure.ts',
+      'rpc/proto-conversions.ts',
+      'rpc/service-definitions.ts',
+      'rpc/error-conversion.ts',
       'rpc/message-types.ts',
     ],
     types: SERVICE_INTERFACES,
@@ -217,7 +217,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'protocols',
-    imports: ['model', 'admission', 'lib/time', 'rpc/listen.ts', 'security'],
+    imports: ['model', 'admission', 'lib/time', 'rpc/tcp-listener.ts', 'security'],
     types: SERVICE_INTERFACES,
     packages: ['node:'],
   },
@@ -242,8 +242,12 @@ export const LAYERS: readonly Layer[] = [
     isPure: true,
   },
   { folder: 'protocols/dns/wire', imports: ['model'], isPure: true },
-  { folder: 'protocols/dns/names.ts', imports: ['model'], isPure: true },
-  { folder: 'protocols/dns/instances.ts', imports: ['model', 'catalog/routing.ts'], isPure: true },
+  { folder: 'protocols/dns/name-parser.ts', imports: ['model'], isPure: true },
+  {
+    folder: 'protocols/dns/instance-selection.ts',
+    imports: ['model', 'catalog/routing.ts'],
+    isPure: true,
+  },
   { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
   {
     folder: 'ui',
@@ -263,7 +267,7 @@ export const LAYERS: readonly Layer[] = [
     imports: [
       'model',
       'catalog/routing.ts',
-      'catalog/split.ts',
+      'catalog/traffic-split.ts',
       'rpc/health-service.ts',
       'rpc/dial-policy.ts',
     ],
@@ -310,10 +314,10 @@ export const LAYERS: readonly Layer[] = [
     folder: 'cli',
     imports: [
       ...CLI_IMPORTS,
-      'protocols/definitions.ts',
+      'protocols/listener-definitions.ts',
       'integrations/servers/registration-loop.ts',
       'security',
-      'server/diagnostics/system-limit.ts',
+      'server/diagnostics/process-limits.ts',
     ],
     packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
   },
@@ -363,14 +367,14 @@ export const LAYERS: readonly Layer[] = [
       'security',
       'server/main.ts',
       'server/data-dir.ts',
-      'server/diagnostics/system-limit.ts',
+      'server/diagnostics/process-limits.ts',
       'backup',
 
       'server/disaster-recovery/recover.ts',
       'server/disaster-recovery/restore.ts',
       'codec/instance-address.ts',
     ],
-    types: ['server/protocol.ts'],
+    types: ['server/protocol-adapter.ts'],
     packages: ['commander', 'pino', 'valibot', 'yaml', 'node:'],
   },
 ];
@@ -461,16 +465,16 @@ export function checkClockUsage(path: string, source: string): string[] {
 const MAY_COMPARE_UP = [
   'model/instance.ts',
   'catalog/routing.ts',
-  'catalog/suspects.ts',
+  'catalog/suspect-selection.ts',
   'codec/instance.ts',
-  'state/commands/suspects.ts',
-  'cli/check/runner.ts',
+  'state/commands/suspect-instances.ts',
+  'cli/check/health-check-runner.ts',
   'cli/commands/mirror/kubernetes-source.ts',
   'cli/instance-event-format.ts',
-  'cli/suspects.ts',
-  'protocols/consul/agent.ts',
-  'protocols/consul/entries.ts',
-  'protocols/eureka/instance.ts',
+  'cli/explain-suspect-instances.ts',
+  'protocols/consul/agent-endpoints.ts',
+  'protocols/consul/json-entries.ts',
+  'protocols/eureka/instance-conversion.ts',
 ];
 
 /**

@@ -159,7 +159,7 @@ export function resolveImport(files: ReadonlyMap<string, string>, from: string, 
 }
 
 /**
- * Reports source files that a document mentions by path, as in `catalog/changes.ts`, but that do
+ * Reports source files that a document mentions by path, as in `catalog/instance-changes.ts`, but that do
  * not exist.
  */
 export function checkFileReferences(

@@ -9,7 +9,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { verifyBackup } from '../../../src/backup/backup-file.js';
 import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
 import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/ids.js';
+import { asClusterId } from '../../../src/model/id-types.js';
 import { CLUSTER_ID, createSampleState, generateBackupBlocks } from '../../support/backup.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 import { useVirtualTimers, waitForIo } from '../../support/virtual-timers.js';

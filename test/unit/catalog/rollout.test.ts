@@ -13,7 +13,7 @@ import {
   type Verification,
 } from '../../../src/catalog/rollout.js';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { validateSettings } from '../../../src/codec/settings.js';
+import { validateSettings } from '../../../src/codec/service-settings.js';
 import type { CallCounts, VersionCallResults } from '../../../src/model/call-stats.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';

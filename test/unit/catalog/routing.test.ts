@@ -10,7 +10,11 @@ import {
   route,
 } from '../../../src/catalog/routing.js';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { isAssignedToNewVersion, isNewVersion, toSplitFields } from '../../../src/catalog/split.js';
+import {
+  isAssignedToNewVersion,
+  isNewVersion,
+  toSplitFields,
+} from '../../../src/catalog/traffic-split.js';
 import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
 import type { Split } from '../../../src/model/split.js';
 import { instance } from '../../support/instance.js';

@@ -3,8 +3,8 @@
  * good one is promoted, and no single caller among many decides the outcome.
  */
 import { describe, expect, test } from 'vitest';
+import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/canary-analysis.js';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/rollout-verdict.js';
 import { sumCallResults, type VersionCallResults } from '../../../src/model/call-stats.js';
 import { baseline, calls, STEP_INTERVAL_MS, toSplitReports } from '../../support/rollouts.js';
 

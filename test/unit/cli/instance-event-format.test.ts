@@ -4,7 +4,7 @@ import {
   describeTags,
   InstanceEventFormatter,
 } from '../../../src/cli/instance-event-format.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import { instance } from '../../support/instance.js';
 
 describe('formatting instance events as text lines', () => {

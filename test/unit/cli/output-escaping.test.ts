@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { formatNodeLine } from '../../../src/cli/import/ndjson.js';
-import { formatPlainLogLine } from '../../../src/cli/member/plain-log.js';
+import { formatPlainLogLine } from '../../../src/cli/member/plain-log-format.js';
 import { note, printEvent, printLine, printList, printObject } from '../../../src/cli/output.js';
 import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../support/cli/control-characters.js';
 

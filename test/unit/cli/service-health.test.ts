@@ -4,8 +4,8 @@
  */
 import { expect, it } from 'vitest';
 import { countUp } from '../../../src/cli/cluster-status.js';
-import { describeUnhealthy } from '../../../src/cli/status/columns.js';
-import { describeStates, describeUp } from '../../../src/format/expected-instances.js';
+import { describeUnhealthy } from '../../../src/cli/status/member-columns.js';
+import { describeStates, describeUp } from '../../../src/format/instance-counts.js';
 import { instance } from '../../support/instance.js';
 import { makeServiceSummary } from '../../support/summary.js';
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { parseSplit } from '../../../src/catalog/split.js';
+import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { listInstances, withSplitColumn } from '../../../src/cli/commands/instances.js';
 import { describeSplit } from '../../../src/cli/commands/split.js';
 import {
@@ -14,7 +14,7 @@ import {
   type ServiceSnapshot,
   type SplitUpdate,
   setVersionWeight,
-} from '../../../src/cli/settings.js';
+} from '../../../src/cli/service-settings.js';
 import type { Client } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';

@@ -9,7 +9,7 @@ import {
   describeDisk,
   getMemberColumns,
   REACHABLE_COLUMN,
-} from '../../../src/cli/status/columns.js';
+} from '../../../src/cli/status/member-columns.js';
 import { findCertificateIssue, type MemberView } from '../../../src/format/member-health.js';
 
 it.each([

@@ -4,9 +4,9 @@
  */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/split.js';
-import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';

@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';

@@ -7,8 +7,8 @@ import { CallStatsReporter } from '../../../src/client/discovery/call-stats-repo
 import type { CallReport } from '../../../src/gen/index.js';
 import { CallTimes, validateCallTimes } from '../../../src/lib/latency-histogram.js';
 import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
-import { codec } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
+import { codec } from '../../../src/rpc/service-definitions.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 class ReporterFixture {

@@ -4,10 +4,10 @@
  */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/split.js';
-import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { CallStatsEntry } from '../../../src/client/discovery/call-stats-reporter.js';
+import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seededRandom } from './balancers/support.js';

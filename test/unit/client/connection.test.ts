@@ -3,7 +3,7 @@
  * how often a write is applied, and which errors callers see.
  */
 import { describe, expect, test } from 'vitest';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import {
   A,
   B,

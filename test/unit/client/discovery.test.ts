@@ -11,7 +11,7 @@ import type { DiscoveryState, InstanceFilter, InstanceList } from '../../../src/
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { InstanceState } from '../../../src/model/instance.js';
 import { suspectNode, timedOutSuspectNode } from '../../support/client/service-cache-setup.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';

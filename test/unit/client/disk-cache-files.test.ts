@@ -16,7 +16,7 @@ import {
   getCacheFileName,
 } from '../../../src/client/discovery/disk-cache.js';
 import { DISK_CACHE_FILES_MAX } from '../../../src/model/client-limits.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
 import {
   CACHE_KEY,

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
 import { parseEndpoint } from '../../../src/lib/net/address.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/ids.js';
+import { asClusterId } from '../../../src/model/id-types.js';
 
 const minRandom = { below: () => 0 };
 const maxRandom = { below: (bound: number) => bound - 1 };

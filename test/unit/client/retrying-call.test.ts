@@ -4,10 +4,10 @@
  */
 import { getEventListeners } from 'node:events';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { WeightedEndpoint } from '../../../src/client/balancers/balancer.js';
+import type { WeightedEndpoint } from '../../../src/client/balancers/policy-interfaces.js';
 import { ObservableValue } from '../../../src/client/core/observable.js';
 import { EventBuffer } from '../../../src/client/core/watch.js';
-import { type CallOutcome, CountedPick } from '../../../src/client/discovery/balancing.js';
+import { type CallOutcome, CountedPick } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';

@@ -3,9 +3,9 @@
  * failure reports.
  */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary.js';
+import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary-calls.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import {
   A,
   B,

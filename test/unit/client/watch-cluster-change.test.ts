@@ -7,11 +7,11 @@ import { expect, test } from 'vitest';
 import { AuthErrorTracker, NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Leader } from '../../../src/client/index.js';
+import { NodeValue } from '../../../src/client/node-value.js';
 import { observeLeaders } from '../../../src/client/recipes/election.js';
-import { NodeValue } from '../../../src/client/value.js';
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { NODE_KINDS } from '../../../src/rpc/convert.js';
+import { NODE_KINDS } from '../../../src/rpc/proto-conversions.js';
 import { EMPTY_STAT } from '../../support/client/fake-messages.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 

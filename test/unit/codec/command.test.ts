@@ -12,7 +12,7 @@ import {
 } from '../../../src/codec/command.js';
 import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import type { CommandBody, Envelope } from '../../../src/model/command.js';
-import { asMemberId, asSessionId } from '../../../src/model/ids.js';
+import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../../../src/model/limits.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { mentioning } from '../../support/errors.js';

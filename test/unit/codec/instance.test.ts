@@ -8,7 +8,7 @@ import {
   servicePath,
 } from '../../../src/codec/instance.js';
 import { validateAddress } from '../../../src/codec/instance-address.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../../src/model/node.js';
 import { anyName, anyStat } from '../../support/codec/command-arbitraries.js';

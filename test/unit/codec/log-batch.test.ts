@@ -9,7 +9,7 @@ import {
   encodeLogBatchHeader,
 } from '../../../src/codec/log-batch.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import { anyConfiguration, anyLogBatch } from '../../support/codec/arbitraries.js';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { decodeMessage, encodeMessage } from '../../../src/codec/peer.js';
+import { decodeMessage, encodeMessage } from '../../../src/codec/peer-messages.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { asSentence } from '../../../src/format/sentence.js';
+import { asSentence } from '../../../src/format/sentence-case.js';
 import { describeLatency } from '../../../src/format/units.js';
 
 test('describeLatency rounds, and switches to seconds where it would print 1000 ms', () => {

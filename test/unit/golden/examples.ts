@@ -11,7 +11,7 @@ import {
   type StateRow,
   writeRowKey,
   writeRowValue,
-} from '../../../src/codec/row.js';
+} from '../../../src/codec/checkpoint-row.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import {
@@ -21,7 +21,7 @@ import {
   asRevision,
   asSessionId,
   asTerm,
-} from '../../../src/model/ids.js';
+} from '../../../src/model/id-types.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { type NodeStat, NULL_DATA } from '../../../src/model/node.js';
 import type {
@@ -31,7 +31,7 @@ import type {
   SnapshotMeta,
 } from '../../../src/model/raft-log.js';
 import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
-import { writeIdentity } from '../../../src/storage/identity.js';
+import { writeIdentity } from '../../../src/storage/member-identity.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { encodeStoredMeta } from '../../../src/storage/state-database.js';

@@ -10,18 +10,18 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { decodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
+import { decodeRow } from '../../../src/codec/checkpoint-row.js';
 import { decodeCommand } from '../../../src/codec/command.js';
 import { COMMAND_KINDS } from '../../../src/codec/command-schemas.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../src/codec/log-batch.js';
-import { decodeRow } from '../../../src/codec/row.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import {
   FIRST_VERSION,
   MAX_SUPPORTED_VERSION,
   minVersionForCommand,
 } from '../../../src/model/cluster-version.js';
-import { readIdentity } from '../../../src/storage/identity.js';
-import { scanSegment } from '../../../src/storage/log/scan.js';
+import { scanSegment } from '../../../src/storage/log/segment-scan.js';
+import { readIdentity } from '../../../src/storage/member-identity.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { decodeStoredMeta } from '../../../src/storage/state-database.js';
 import { openWal } from '../../../src/storage/wal.js';

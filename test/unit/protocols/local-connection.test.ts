@@ -3,7 +3,7 @@
  * for clients on the member's own machine.
  */
 import { expect, test } from 'vitest';
-import { isFromThisMachine } from '../../../src/protocols/listener.js';
+import { isFromThisMachine } from '../../../src/protocols/client-listener.js';
 
 test.each([
   ['127.0.0.1', '127.0.0.2', true],

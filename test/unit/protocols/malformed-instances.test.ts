@@ -6,13 +6,17 @@ import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';
 import { readSettingsView } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { decodeSpec } from '../../../src/codec/instance.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { checksBody, serviceBody, servicesBody } from '../../../src/protocols/consul/lists.js';
-import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instances.js';
-import { encodeApplications } from '../../../src/protocols/eureka/applications.js';
+import {
+  checksBody,
+  serviceBody,
+  servicesBody,
+} from '../../../src/protocols/consul/list-responses.js';
+import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instance-selection.js';
+import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../support/instance.js';
 
 const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import { RaftLog, sliceBatch, takeBatchPrefix } from '../../../src/raft/log.js';
 import { quorumValue, voteResult } from '../../../src/raft/membership.js';

@@ -3,7 +3,7 @@
  * remember.
  */
 import { expect, test } from 'vitest';
-import { asTerm } from '../../../src/model/ids.js';
+import { asTerm } from '../../../src/model/id-types.js';
 import { Cluster } from './support/cluster.js';
 import { send, takeMessagesFrom } from './support/thesis.js';
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { AssertionError } from '../../../src/lib/assert.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { createConfiguration } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import { createConfigurationBatch } from '../../../src/raft/log.js';
 import { ConfigurationHistory, findChangedMember } from '../../../src/raft/membership.js';
 import { createConfiguration, toMemberId } from '../../support/raft/entries.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/ids.js';
+import { asIndex } from '../../../src/model/id-types.js';
 import { Inflights, Progress } from '../../../src/raft/progress.js';
 
 const LIMITS = { inflightAppendsMax: 3, inflightBytesMax: 100 };

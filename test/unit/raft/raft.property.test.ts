@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import { describeConfiguration } from '../../../src/raft/describe.js';
+import { describeConfiguration } from '../../../src/raft/debug-format.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { createConfiguration, toEntryBatch } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';

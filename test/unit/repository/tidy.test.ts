@@ -229,19 +229,19 @@ describe('the convention checks', () => {
 
   test.each([
     ['state/apply.ts', "import { z } from '../raft/node.js';"],
-    ['model/ids.ts', "import { z } from '../codec/instance.js';"],
+    ['model/id-types.ts', "import { z } from '../codec/instance.js';"],
     ['lib/backoff.ts', "import { z } from '../model/limits.js';"],
     ['lib/backoff.ts', "import { z } from './time/system-clock.js';"],
     ['lib/fs/directories.ts', "import { z } from '../../model/errors.js';"],
     ['state/apply.ts', "import { z } from '../lib/fs/directories.js';"],
     ['raft/node.ts', "import { z } from '../lib/time/timeout.js';"],
-    ['model/ids.ts', "import { z } from '../admission/fair-share.js';"],
+    ['model/id-types.ts', "import { z } from '../admission/fair-share.js';"],
     ['raft/node.ts', "import fs from 'node:fs';"],
     ['server/member.ts', "import { z } from '../protocols/grpc/server.js';"],
     ['server/member.ts', "import { z } from '../client/index.js';"],
-    ['server/service.ts', "import type { z } from './clients/connection.js';"],
-    ['server/watches/watch.ts', "import type { z } from '../clients/connection.js';"],
-    ['server/leader/leading.ts', "import type { z } from '../core.js';"],
+    ['server/member-api.ts', "import type { z } from './clients/connection.js';"],
+    ['server/watches/watch-types.ts', "import type { z } from '../clients/connection.js';"],
+    ['server/leader/leader-duties.ts', "import type { z } from '../core.js';"],
     ['protocols/http/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
@@ -289,13 +289,16 @@ describe('the convention checks', () => {
     'Date.now()',
     'Math.random()',
     'process.exit()',
-  ])('the purity check rejects %s in a source directory that must be free of I/O, clocks and randomness', (source) => {
-    expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
-    expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
-    expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
-    expect(checkPurity('server/member.ts', source)).toEqual([]);
-    expect(checkPurity('state/apply.ts', `// ${source}`)).toEqual([]);
-  });
+  ])(
+    'the purity check rejects %s in a source directory that must be free of I/O, clocks and randomness',
+    (source) => {
+      expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
+      expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
+      expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
+      expect(checkPurity('server/member.ts', source)).toEqual([]);
+      expect(checkPurity('state/apply.ts', `// ${source}`)).toEqual([]);
+    },
+  );
 
   test.each([
     "import { systemTime } from '../lib/time/system-clock.js';",
@@ -359,10 +362,13 @@ describe('the convention checks', () => {
     'const seed = Math.random();',
     '}, 5_000);',
     "import { connect } from '../../../src/client/index.js';",
-  ])('the test tier check rejects %s in test/protocol and allows it in test/integration', (source) => {
-    expect(checkTierRules('test/protocol/a.test.ts', source)).toHaveLength(1);
-    expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
-  });
+  ])(
+    'the test tier check rejects %s in test/protocol and allows it in test/integration',
+    (source) => {
+      expect(checkTierRules('test/protocol/a.test.ts', source)).toHaveLength(1);
+      expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
+    },
+  );
 
   test('the tier check rejects a test file outside the tiers, but not a helper file', () => {
     expect(checkTierRules('test/support/a.test.ts', '')).toHaveLength(1);

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { Forward } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
 import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/server/limits.js';
-import { ForwardAcceptor } from '../../../src/server/writes/forwarding.js';
+import { ForwardAcceptor } from '../../../src/server/writes/write-forwarding.js';
 import { OTHER } from './support.js';
 
 /** Builds a forward message whose entries are single bytes equal to their request numbers. */

@@ -7,8 +7,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
-import type { Query } from '../../../src/server/query.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
+import type { Query } from '../../../src/server/read-query-types.js';
 import {
   bytes,
   create,

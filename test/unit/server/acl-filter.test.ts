@@ -5,7 +5,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import type { WatchScope } from '../../../src/server/service.js';
+import type { WatchScope } from '../../../src/server/member-api.js';
 import { create, remove, set } from '../../support/state/driver.js';
 import {
   ANN,

@@ -4,8 +4,8 @@
  */
 
 import type { AclEntry } from '../../../src/model/node.js';
-import type { Query } from '../../../src/server/query.js';
-import type { Delivery } from '../../../src/server/service.js';
+import type { Delivery } from '../../../src/server/member-api.js';
+import type { Query } from '../../../src/server/read-query-types.js';
 import { NodeEvent } from '../../../src/state/node-event.js';
 import { eventWith } from '../../support/event-with.js';
 import { bytes, create } from '../../support/state/driver.js';

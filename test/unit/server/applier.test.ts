@@ -1,7 +1,7 @@
 /** Tests the metadata that a member tracks for the log batches that it applies. */
 import { expect, test } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
-import { Applier, type ApplierDeps } from '../../../src/server/replica/applier.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
+import { Applier, type ApplierDeps } from '../../../src/server/replica/log-applier.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
 test('the timestamp of the applied state does not go backwards when the first entry after an installed snapshot has no timestamp', () => {

@@ -4,7 +4,7 @@
  * its memory nor falsify the statistics.
  */
 import { expect, test } from 'vitest';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram.js';
 import type { ServiceReport } from '../../../src/model/call-stats.js';
 import { CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';

@@ -7,7 +7,7 @@
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { Checkpointer } from '../../../src/server/replica/checkpointer.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
 import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';

@@ -3,7 +3,7 @@
  * state as a restore that loads all rows.
  */
 import { expect, test } from 'vitest';
-import { asRevision, asTerm } from '../../../src/model/ids.js';
+import { asRevision, asTerm } from '../../../src/model/id-types.js';
 import type { CheckpointRow } from '../../../src/model/raft-log.js';
 import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/restore.js';
 import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';

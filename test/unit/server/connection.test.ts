@@ -9,7 +9,7 @@ import {
   notApplied,
   type Slot,
 } from '../../../src/server/clients/connection.js';
-import type { Delivery, ReadRequest } from '../../../src/server/service.js';
+import type { Delivery, ReadRequest } from '../../../src/server/member-api.js';
 import { createStandaloneConnection, rev } from './support.js';
 
 const FULL = ATTACHMENT_UNSENT_BYTES_MAX + 1;

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asMemberId } from '../../../src/model/ids.js';
+import { asMemberId } from '../../../src/model/id-types.js';
 import { describeIgnoredInitialMembers } from '../../../src/server/data-dir.js';
 import { CLUSTER } from '../../support/contract/transport.js';
 

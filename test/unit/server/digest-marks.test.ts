@@ -5,7 +5,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { DigestMarkerScheduler } from '../../../src/server/integrity/integrity.js';
+import { DigestMarkerScheduler } from '../../../src/server/integrity/divergence-detection.js';
 import {
   DIGEST_INTERVAL_MS,
   DIGEST_INTERVAL_REVISIONS,

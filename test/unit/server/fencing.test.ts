@@ -3,9 +3,9 @@
  * only a limited number of times, and that leadership is transferred only to a healthy member.
  */
 import { expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type { MemberStatus } from '../../../src/model/peer-messages.js';
-import { FencingLimit } from '../../../src/server/integrity/integrity.js';
+import { FencingLimit } from '../../../src/server/integrity/divergence-detection.js';
 import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/server/limits.js';
 import { Peers } from '../../../src/server/peers.js';
 

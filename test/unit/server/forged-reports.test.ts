@@ -5,8 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { computeNextState, toRolloutFields } from '../../../src/catalog/rollout.js';
-import { getStageKey } from '../../../src/catalog/split.js';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { getStageKey } from '../../../src/catalog/traffic-split.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CallResults } from '../../../src/model/call-stats.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';

@@ -4,12 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
-import { formatToken } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/api-token.js';
 import type { Rule } from '../../../src/model/access.js';
+import type { GrpcContext } from '../../../src/protocols/grpc/adapter-context.js';
 import { withAuthentication } from '../../../src/protocols/grpc/auth-interceptor.js';
-import type { GrpcContext } from '../../../src/protocols/grpc/context.js';
 import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
-import type { Core } from '../../../src/server/core.js';
+import type { Core } from '../../../src/server/member-core.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const SECRET = 's'.repeat(43);

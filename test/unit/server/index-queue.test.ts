@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Slot } from '../../../src/server/clients/connection.js';
-import { ReadIndexHeap } from '../../../src/server/clients/reads.js';
+import { ReadIndexHeap } from '../../../src/server/clients/read-scheduler.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 

@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest';
 import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import {
   CheckpointInstaller,
   type InstallerOptions,
-} from '../../../src/server/replica/recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+} from '../../../src/server/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import type { CheckpointChunk } from '../../../src/transport/transport.js';
 import { memberId } from '../../support/contract/transport.js';
 

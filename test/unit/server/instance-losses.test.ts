@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { DEPARTURE_WINDOW_MS } from '../../../src/catalog/service-health.js';
 import type { Departure, DepartureReason } from '../../../src/model/audit-records.js';
-import type { Revision } from '../../../src/model/ids.js';
-import { InstanceLosses } from '../../../src/server/clients/connection-losses.js';
+import type { Revision } from '../../../src/model/id-types.js';
+import { InstanceLosses } from '../../../src/server/clients/instance-losses.js';
 import { rev } from '../../support/state/driver.js';
 
 const REASONS: Record<string, DepartureReason> = { '-': 'closed', '!': 'expired' };

@@ -5,11 +5,11 @@
 import { describe, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/model/ids.js';
+import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { ReadIndexRounds } from '../../../src/server/clients/reads.js';
-import { LeaderDuties } from '../../../src/server/leader/leading.js';
+import { ReadIndexRounds } from '../../../src/server/clients/read-scheduler.js';
+import { LeaderDuties } from '../../../src/server/leader/leader-duties.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { OTHER, SELF } from './support.js';
 

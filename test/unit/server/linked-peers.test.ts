@@ -3,7 +3,7 @@
  * that it replaces.
  */
 import { expect, test } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import { Peers } from '../../../src/server/peers.js';
 
 const member = (id: string, peerAddress: string) => ({ id: asMemberId(id), name: id, peerAddress });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { LogRetention } from '../../../src/server/replica/checkpointer.js';
 

@@ -3,14 +3,14 @@
  * could not have heard from it. Tests the membership logic alone, with a manual clock.
  */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/ids.js';
+import { asMemberId } from '../../../src/model/id-types.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
 import type { MembershipReply } from '../../../src/model/peer-messages.js';
 import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
 import {
   MemberChanges,
   type MembershipChangesDeps,
-} from '../../../src/server/membership/changes.js';
+} from '../../../src/server/membership/membership-changes.js';
 
 const member = (name: string, id = name): ConfiguredMember => ({
   id: asMemberId(id),

@@ -1,6 +1,6 @@
 /** Tests the leader's membership decisions, case by case. */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/ids.js';
+import { asMemberId } from '../../../src/model/id-types.js';
 import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
 import { LEARNERS_MAX } from '../../../src/server/limits.js';
 import {
@@ -9,7 +9,7 @@ import {
   planJoin,
   planMemberAction,
   planVoters,
-} from '../../../src/server/membership/plan.js';
+} from '../../../src/server/membership/membership-planner.js';
 import { mentioning } from '../../support/errors.js';
 
 const member = (name: string, incarnation = 1): ConfiguredMember => ({

@@ -3,7 +3,7 @@
  * Tests only the forwarding of requests to the leader.
  */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/ids.js';
+import { asMemberId } from '../../../src/model/id-types.js';
 import {
   type MembershipRequest,
   type MembershipResponse,
@@ -12,7 +12,7 @@ import {
 import {
   MembershipRequestForwarder,
   type MembershipRequestsDeps,
-} from '../../../src/server/membership/changes.js';
+} from '../../../src/server/membership/membership-changes.js';
 import { Peers } from '../../../src/server/peers.js';
 
 const overlongText = 'x'.repeat(600);

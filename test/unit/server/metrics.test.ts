@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { limitServiceLabels } from '../../../src/server/metrics/metric-table.js';
+import { limitServiceLabels } from '../../../src/server/metrics/metric-definitions.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 import { useVirtualTimers } from '../../support/virtual-timers.js';

@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import type { CommandBody, TreeOperation } from '../../../src/model/command.js';
 import type { NameList } from '../../../src/model/node.js';
 import type { SessionInfo } from '../../../src/model/session.js';
-import type { Query } from '../../../src/server/query.js';
-import type { WatchScope } from '../../../src/server/service.js';
+import type { WatchScope } from '../../../src/server/member-api.js';
+import type { Query } from '../../../src/server/read-query-types.js';
 import { bytes, create, register, remove, set, setQuota } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 

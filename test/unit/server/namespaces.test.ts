@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import type { AttachOptions } from '../../../src/server/service.js';
+import type { AttachOptions } from '../../../src/server/member-api.js';
 import { bytes, create, register, set, setQuota } from '../../support/state/driver.js';
 import {
   type ClientAction,

@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeCommand, encodeBody } from '../../../src/codec/command.js';
 import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
-import { NO_SESSION } from '../../../src/model/ids.js';
-import { type NumberedBatch, OriginQueue } from '../../../src/server/writes/forwarding.js';
+import { NO_SESSION } from '../../../src/model/id-types.js';
+import { type NumberedBatch, OriginQueue } from '../../../src/server/writes/write-forwarding.js';
 import { create } from '../../support/state/driver.js';
 import { createStandaloneConnection, SELF } from './support.js';
 

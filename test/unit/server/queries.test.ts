@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/ids.js';
+import { asTerm } from '../../../src/model/id-types.js';
 import {
   NODE_DATA_BYTES_MAX,
   PAGE_BYTES_MAX,
@@ -14,7 +14,7 @@ import {
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { executeQuery } from '../../../src/server/clients/queries.js';
 import { POINT_READS_MAX } from '../../../src/server/limits.js';
-import type { Query, QueryResult } from '../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
 import { spec } from '../../support/instance.js';
 import { nameListToArray } from '../../support/names.js';
 import {

@@ -1,12 +1,12 @@
 /** Tests reads that wait for a quorum confirmation, including one that never arrives. */
 
 import { expect, test } from 'vitest';
-import { asIndex } from '../../../src/model/ids.js';
+import { asIndex } from '../../../src/model/id-types.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/reads.js';
+import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/read-scheduler.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
-import type { ReadRequest } from '../../../src/server/service.js';
-import { WatchHub } from '../../../src/server/watches/watch-hub.js';
+import type { ReadRequest } from '../../../src/server/member-api.js';
+import { WatchHub } from '../../../src/server/watches/watch-dispatcher.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { makeServiceHealth } from '../../support/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';

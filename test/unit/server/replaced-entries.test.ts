@@ -13,14 +13,14 @@ import {
   type MemberId,
   NO_INDEX,
   NO_TERM,
-} from '../../../src/model/ids.js';
+} from '../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import { createNoopBatch } from '../../../src/raft/log.js';
 import { assembleMember } from '../../../src/server/member.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage } from '../../../src/storage/open.js';
+import { openMemoryStorage } from '../../../src/storage/open-storage.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
 

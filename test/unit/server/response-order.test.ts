@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/ids.js';
+import { asIndex } from '../../../src/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/reads.js';
+import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/read-scheduler.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
-import type { WatchStart } from '../../../src/server/service.js';
+import type { WatchStart } from '../../../src/server/member-api.js';
 import { create } from '../../support/state/driver.js';
 import { makeServiceHealth } from '../../support/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';

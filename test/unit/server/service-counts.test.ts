@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { Tree } from '../../../src/state/state-machine.js';

@@ -4,10 +4,10 @@
  */
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodePeerMessage } from '../../../src/codec/peer.js';
-import { asIndex, asTerm, type SessionId } from '../../../src/model/ids.js';
+import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
+import { asIndex, asTerm, type SessionId } from '../../../src/model/id-types.js';
 import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
-import { SessionReporter } from '../../../src/server/clients/sessions.js';
+import { SessionReporter } from '../../../src/server/clients/session-tracking.js';
 import {
   CONFIRMATION_AGE_MS_MAX,
   SESSION_REPORT_ATTACHMENTS_MAX,

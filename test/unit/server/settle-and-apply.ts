@@ -1,6 +1,6 @@
-import type { MemberId } from '../../../src/model/ids.js';
+import type { MemberId } from '../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { Core, Effects } from '../../../src/server/core.js';
+import type { Core, Effects } from '../../../src/server/member-core.js';
 
 /**
  * Runs the settle and apply steps that a member performs before it responds to clients, and returns

@@ -3,7 +3,7 @@
  * that only hung.
  */
 import { expect, test } from 'vitest';
-import type { MemberId } from '../../../src/model/ids.js';
+import type { MemberId } from '../../../src/model/id-types.js';
 import { PeerReachabilityLogger } from '../../../src/server/condition-logger.js';
 
 const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];

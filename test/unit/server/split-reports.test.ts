@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { mergeCallPages } from '../../../src/api/call-stats.js';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import type { Rule } from '../../../src/model/access.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';

@@ -3,7 +3,10 @@
  * that watch services count as subscribers.
  */
 import { expect, test } from 'vitest';
-import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
+import {
+  countSubscribers,
+  listSubscribers,
+} from '../../../src/server/clients/subscriber-status.js';
 import { WatchFixture } from './watch-fixture.js';
 
 test('counts only clients that watch services as subscribers, each as current, behind or stale', () => {

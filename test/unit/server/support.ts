@@ -11,20 +11,20 @@ import {
   NO_INDEX,
   NO_TERM,
   type SessionId,
-} from '../../../src/model/ids.js';
+} from '../../../src/model/id-types.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
 import type { AccessDenial } from '../../../src/server/clients/read-authorizer.js';
-import { Core, type Effects } from '../../../src/server/core.js';
-import type { Query } from '../../../src/server/query.js';
 import type {
   Attachment,
   AttachOptions,
   Delivery,
   Request,
   WatchScope,
-} from '../../../src/server/service.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
+} from '../../../src/server/member-api.js';
+import { Core, type Effects } from '../../../src/server/member-core.js';
+import type { Query } from '../../../src/server/read-query-types.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { secretHash } from '../../support/state/driver.js';
 import { settleAndApply } from './settle-and-apply.js';

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
-import { asTerm, type SessionId } from '../../../src/model/ids.js';
+import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
 import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
 import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';

@@ -3,11 +3,11 @@
  * still be alive (guarantees M1 to M5). Uses one real member in virtual time.
  */
 import { describe, expect, it } from 'vitest';
-import { applySpecDefaults } from '../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
-import type { SessionId } from '../../../src/model/ids.js';
+import type { SessionId } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import type { TreeNode } from '../../../src/model/node.js';

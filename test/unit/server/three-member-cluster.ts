@@ -3,11 +3,11 @@
  * by links that can be partitioned.
  */
 
-import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/model/ids.js';
+import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { Core, type Effects } from '../../../src/server/core.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
+import { Core, type Effects } from '../../../src/server/member-core.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { settleAndApply } from './settle-and-apply.js';
 import { TestClient } from './support.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Delivery, WatchScope } from '../../../src/server/service.js';
+import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { create, createDeepTree, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';

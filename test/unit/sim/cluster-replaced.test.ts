@@ -5,7 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';

@@ -3,7 +3,7 @@
  * that has not received its leader's latest configuration.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import {
   CheckerFixture,
   fakeRaft,
@@ -53,19 +53,27 @@ describe('a commit by a follower that lacks the latest configuration', () => {
   it.each([
     { before: 'a b +c', after: 'a b c' },
     { before: 'a b c d', after: 'a b c' },
-  ])("the commit checker accepts a follower's commit backed by a majority of the leader's newer configuration: $before to $after", (scenario) => {
-    expect(check(scenario)).toBe('');
-  });
+  ])(
+    "the commit checker accepts a follower's commit backed by a majority of the leader's newer configuration: $before to $after",
+    (scenario) => {
+      expect(check(scenario)).toBe('');
+    },
+  );
 
   it.each([
     { before: 'a b +c', after: 'a b +c +d' },
     { before: 'a b +c +d', after: 'a b d +c' },
     { before: 'a b c d e', after: 'a b c d' },
-  ])("the commit checker reports a follower's commit backed by a majority of neither the old nor the new configuration: $before to $after", (scenario) => {
-    expect(check(scenario)).toMatch(/^C1: c commits 1, /);
-  });
+  ])(
+    "the commit checker reports a follower's commit backed by a majority of neither the old nor the new configuration: $before to $after",
+    (scenario) => {
+      expect(check(scenario)).toMatch(/^C1: c commits 1, /);
+    },
+  );
 
   it("the commit checker reports a follower's commit whose only majority is in the configuration of another term's leader", () => {
-    expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(/^C1: c commits 1, /);
+    expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(
+      /^C1: c commits 1, /,
+    );
   });
 });

@@ -5,7 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
-import type { Delivery } from '../../../src/server/service.js';
+import type { Delivery } from '../../../src/server/member-api.js';
 import { WhiteBoxChecker } from '../../sim/checkers/inside/white-box-checker.js';
 import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';

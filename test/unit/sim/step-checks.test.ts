@@ -3,7 +3,7 @@
  * the closest allowed one, and the test verifies its violation message.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asSessionId, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asSessionId, asTerm } from '../../../src/model/id-types.js';
 import type { LogWrite } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import type { Raft } from '../../../src/raft/raft.js';

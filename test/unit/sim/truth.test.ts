@@ -4,7 +4,7 @@
  * own invariants. Uses a hand-written log.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import { createNoopBatch } from '../../../src/raft/log.js';
 import { Tree } from '../../../src/state/state-machine.js';

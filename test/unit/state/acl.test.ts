@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
-import type { Revision } from '../../../src/model/ids.js';
+import type { Revision } from '../../../src/model/id-types.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../src/model/node.js';
 import { AccessTable } from '../../../src/state/acl.js';
 import { Tree } from '../../../src/state/state-machine.js';

@@ -4,9 +4,9 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { AuditRow } from '../../../src/codec/row.js';
+import type { AuditRow } from '../../../src/codec/checkpoint-row.js';
 import type { AuditAction } from '../../../src/model/audit-records.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import { qualifyName, toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ROOT } from '../../../src/model/path.js';
 import { AuditLog } from '../../../src/state/audit.js';

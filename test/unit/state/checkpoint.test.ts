@@ -5,8 +5,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Row } from '../../../src/codec/row.js';
-import { asRevision, type Revision } from '../../../src/model/ids.js';
+import type { Row } from '../../../src/codec/checkpoint-row.js';
+import { asRevision, type Revision } from '../../../src/model/id-types.js';
 import { TEXT_BYTES_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { NULL_DATA } from '../../../src/model/node.js';

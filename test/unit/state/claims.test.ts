@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { Register, SetOverride } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
 import { OVERRIDES_MAX } from '../../../src/state/limits.js';
 import {
   bytes,

@@ -3,7 +3,7 @@
  * saved it.
  */
 import { expect, it } from 'vitest';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
 import { QuotaRecord } from '../../../src/state/quotas.js';
 import { collectGarbage } from '../../support/garbage-collection.js';

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { TreeEvent } from '../../../src/model/event.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import { EventHistory } from '../../../src/state/event-history.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { eventWith } from '../../support/event-with.js';

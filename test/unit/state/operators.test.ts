@@ -3,7 +3,7 @@
  * log that records who performed them.
  */
 import { describe, expect, it } from 'vitest';
-import { encodeSettings } from '../../../src/codec/settings.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { SetOverride, SetSettings } from '../../../src/model/command.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { RULES_MAX } from '../../../src/model/limits.js';
-import { TreeState } from '../../../src/state/tables.js';
+import { TreeState } from '../../../src/state/state-tables.js';
 import { mentioning } from '../../support/errors.js';
 import {
   bytes,

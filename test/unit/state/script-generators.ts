@@ -10,7 +10,7 @@ import type {
   TransactOperation,
   TreeOperation,
 } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
 import type { AclEntry } from '../../../src/model/node.js';
 import {
   bytes,

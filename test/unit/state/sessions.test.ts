@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { ExpireSession } from '../../../src/model/command.js';
-import { asRevision, asTerm, type SessionId } from '../../../src/model/ids.js';
+import { asRevision, asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { create, Driver, openBody, secretHash } from '../../support/state/driver.js';
 
 const attach = (session: SessionId, secret: number) =>

@@ -4,7 +4,12 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
+import {
+  bytesInSlab,
+  RowStore,
+  readRowData,
+  type Slab,
+} from '../../../src/state/node-row-allocator.js';
 import { FakeRowHolder, ROW_HEADER } from './fake-row-holder.js';
 
 class FilledRowHolder extends FakeRowHolder {

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { AUTHOR_CHARACTERS_MAX } from '../../../src/codec/limits.js';
-import { asRevision } from '../../../src/model/ids.js';
+import { asRevision } from '../../../src/model/id-types.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import {
   VALUE_HISTORY_BYTES_MAX,

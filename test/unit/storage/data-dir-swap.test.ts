@@ -13,7 +13,7 @@ import {
   lockAndFinishSwap,
   replaceData,
 } from '../../../src/storage/data-dir-swap.js';
-import { openStorage } from '../../../src/storage/open.js';
+import { openStorage } from '../../../src/storage/open-storage.js';
 import { storeMember } from '../../support/storage/stored-member.js';
 
 const STAMP = '20261223T184500Z';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/ids.js';
+import { asIndex } from '../../../src/model/id-types.js';
 import { LOG_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import type { DiskOperation } from '../../../src/storage/memory-disk.js';
 import {

@@ -5,9 +5,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asClusterId, asMemberId } from '../../../src/model/ids.js';
+import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
-import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
+import { MemoryMember, TEST_TUNING } from '../../../src/testing/memory-member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 
 test('a test cluster starts at the newest cluster version that its build supports', async () => {

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { encodeHello } from '../../../src/codec/peer.js';
+import { encodeHello } from '../../../src/codec/peer-messages.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,

@@ -6,13 +6,13 @@
 import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
 import { count, describeSize } from '../../../format/units.js';
-import { readSystemLimit } from '../../../server/diagnostics/system-limit.js';
-import { type Command, withClient } from '../../context.js';
+import { readSystemLimit } from '../../../server/diagnostics/process-limits.js';
+import { type Command, withClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
-import { getFileDescriptorLimit } from '../../member/process.js';
+import { getFileDescriptorLimit } from '../../member/process-tuning.js';
+import { isDataFormat, type Output, parsePositiveInteger } from '../../option-parsers.js';
 import { type Column, note, printLine, printObject, printTable } from '../../output.js';
-import { isDataFormat, type Output, parsePositiveInteger } from '../../parse.js';
 import {
   computePercentiles,
   computeUsage,

@@ -7,9 +7,9 @@ import { createHistogram, performance, type RecordableHistogram } from 'node:per
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { isRollcallError } from '../../../model/errors.js';
-import { Fleet, type FleetConfig } from './fleet.js';
 import type { LoadResult } from './results.js';
 import { type OperationName, pickOperation, scheduleRequests } from './scenario.js';
+import { Fleet, type FleetConfig } from './simulated-servers.js';
 
 /** A period of load at a constant rate. */
 export interface LoadInterval {

@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { EXIT, Exit, Failure } from '../../errors.js';
-import type { FleetConfig } from './fleet.js';
 import { type LoadResult, mergeResults } from './results.js';
+import type { FleetConfig } from './simulated-servers.js';
 import type { LoadInterval, WorkerRequest, WorkerResponse } from './thread.js';
 
 /** One thread per CPU. Additional threads would only compete for the same cores. */

@@ -5,8 +5,8 @@
 import { isIP } from 'node:net';
 import { InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
-import type { Command } from '../../context.js';
-import { parseHost, parsePositiveInteger } from '../../parse.js';
+import type { Command } from '../../command-helpers.js';
+import { parseHost, parsePositiveInteger } from '../../option-parsers.js';
 import type { ClientFlags, InitFlags, MemberFlags } from './issue.js';
 
 const CA_VALIDITY_DAYS = 3650;

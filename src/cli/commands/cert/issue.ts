@@ -21,7 +21,7 @@ import {
   mintClient,
   mintMember,
   readClusterName,
-} from './mint.js';
+} from './generate-x509.js';
 
 const CA_FILE_NAME = 'ca';
 /** Always included in member certificates, for clients on the same machine. */

@@ -17,13 +17,13 @@ import {
   readRecentEvents,
   readUnhealthy,
 } from '../../cluster-status.js';
-import type { Command, Flags } from '../../context.js';
-import { readMetrics } from '../../direct-fetch.js';
+import type { Command, Flags } from '../../command-helpers.js';
 import { EXIT, Exit } from '../../errors.js';
+import { readMetrics } from '../../fetch-without-proxy.js';
 import { toEventJson, toIsoTime, toServiceSummaryJson, withIsoTime } from '../../json-output.js';
+import { isDataFormat } from '../../option-parsers.js';
 import { formatJson, note, paint, printLine, printObject } from '../../output.js';
-import { isDataFormat } from '../../parse.js';
-import { takeFirst } from '../../walk.js';
+import { takeFirst } from '../../paginated-listing.js';
 import {
   type ClusterDiagnostics,
   type DiagnosedMember,

@@ -4,7 +4,7 @@
  */
 
 import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
-import { describeStates } from '../../../format/expected-instances.js';
+import { describeStates } from '../../../format/instance-counts.js';
 import {
   describeFailures,
   describeVersion,
@@ -16,7 +16,7 @@ import {
   type MemberView,
 } from '../../../format/member-health.js';
 import { describeHealth } from '../../../format/service-health.js';
-import { tokenWarning } from '../../../format/tokens.js';
+import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';

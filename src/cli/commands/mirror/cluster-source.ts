@@ -1,10 +1,10 @@
 /** Mirror source that reads another Rollcall cluster through a single watch on its catalog. */
 import { connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
-import { getDisplayState } from '../../../format/names.js';
+import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import type { Instance, InstanceSpec } from '../../../model/instance.js';
-import { CatalogReplica, type MirrorSource, type SourceListReader } from './source.js';
+import { CatalogReplica, type MirrorSource, type SourceListReader } from './source-interface.js';
 
 /**
  * How long the watch may stay stale before the source counts as unreachable. This tolerates a

@@ -5,10 +5,10 @@
 import { InvalidArgumentError } from 'commander';
 import { extractHost, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
 import { ROOT } from '../../../model/path.js';
-import { type Command, withClient } from '../../context.js';
+import { type Command, withClient } from '../../command-helpers.js';
 import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
-import { parseEndpoints, parseName } from '../../parse.js';
-import type { MirrorSource } from './source.js';
+import { parseEndpoints, parseName } from '../../option-parsers.js';
+import type { MirrorSource } from './source-interface.js';
 
 const HELP = `
 Replicates every join, change and leave. While the source is unreachable, its instances stay registered.
@@ -41,7 +41,7 @@ export function addMirror(program: Command): void {
     )
     .requiredOption('--as <tag>', 'tag of the copies: mirrored-from=TAG', parseName)
     .action(async (createSource: SourceFactory, flags: { readonly as: string }) => {
-      const { runMirror } = await import('./mirror.js');
+      const { runMirror } = await import('./reconciler.js');
       const source = await createSource();
       await withClient(command, async (client) => {
         // Exit without closing the client. Closing would deregister the mirrored instances, which

@@ -3,7 +3,7 @@
  * wait for changes to services and to health checks; after a change, all instances are read again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { applySpecDefaults } from '../../../catalog/spec.js';
+import { applySpecDefaults } from '../../../catalog/registration-spec.js';
 import {
   CONSUL_CONCURRENT_REQUESTS_MAX,
   CONSUL_READ_PAUSE_MS,
@@ -21,7 +21,7 @@ import {
   type MirrorSource,
   readBodyUpTo,
   type SourceListReader,
-} from './source.js';
+} from './source-interface.js';
 
 const SERVICES_PATH = '/v1/catalog/services';
 /** A blocking query on this path returns when any check enters or leaves the critical state. */

@@ -7,13 +7,13 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
-import { applySpecDefaults } from '../../../catalog/spec.js';
+import { applySpecDefaults } from '../../../catalog/registration-spec.js';
 import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
 } from '../../../model/client-limits.js';
 import type { InstanceSpec, InstanceState } from '../../../model/instance.js';
-import { type DirectRequest, fetchDirectly } from '../../direct-fetch.js';
+import { type DirectRequest, fetchDirectly } from '../../fetch-without-proxy.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
 import {
   decodeBodyStream,
@@ -21,7 +21,7 @@ import {
   readBodyUpTo,
   type SourceList,
   type SourceListReader,
-} from './source.js';
+} from './source-interface.js';
 
 /**
  * The directory in which each pod finds its service account token (which is rotated) and the API

@@ -5,14 +5,19 @@
  * persistent ones.
  */
 
-import { applySpecDefaults } from '../../../catalog/spec.js';
+import { applySpecDefaults } from '../../../catalog/registration-spec.js';
 import { decodeSpec } from '../../../codec/instance.js';
-import { asString, type JsonObject, parseObject, parseRecord } from '../../../codec/json.js';
+import {
+  asString,
+  type JsonObject,
+  parseObject,
+  parseRecord,
+} from '../../../codec/untrusted-json.js';
 import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../model/client-limits.js';
 import type { InstanceSpec } from '../../../model/instance.js';
 import { SESSION_GRACE_MS_DEFAULT } from '../../../model/limits.js';
 import { childPath, lastPathSegment, parentPath } from '../../../model/path.js';
-import { NO_AUTH, NO_NODE } from '../../../protocols/zookeeper/jute/codes.js';
+import { NO_AUTH, NO_NODE } from '../../../protocols/zookeeper/jute/error-codes.js';
 import { GET_CHILDREN, GET_DATA, SYNC } from '../../../protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';
 import { ZooKeeperConnection, ZooKeeperError } from '../../import/zookeeper/connection.js';
@@ -22,7 +27,7 @@ import {
   type MirrorSource,
   type SourceList,
   type SourceListReader,
-} from './source.js';
+} from './source-interface.js';
 
 export class ZooKeeperSource implements MirrorSource {
   readonly name: string;

@@ -12,22 +12,21 @@ import type {
   InstancePatch,
   Registration,
 } from '../../../client/index.js';
-import { systemHostNetwork } from '../../../client/registration/address/interfaces.js';
+import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
 import { RegistrationLoop } from '../../../integrations/servers/registration-loop.js';
 import { isLoopback } from '../../../lib/net/address.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { type Command, resolveEndpoints, withClient } from '../../context.js';
+import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
-import { type ProgramExit, runProgram } from '../../exec/run.js';
+import { type ProgramExit, runProgram } from '../../exec/run-program.js';
 import {
   execInitShellIfPid1,
   keepAliveUntilAbort,
   onSignals,
   terminationSignals,
 } from '../../exec/signals.js';
-import { note, printLine } from '../../output.js';
 import {
   parseAdvertised,
   parseCheck,
@@ -35,7 +34,8 @@ import {
   parseName,
   parsePort,
   parsePositiveInteger,
-} from '../../parse.js';
+} from '../../option-parsers.js';
+import { note, printLine } from '../../output.js';
 import {
   acceptsConnections,
   choosePort,
@@ -47,7 +47,7 @@ import {
   toRegisterArgs,
   validateFlagCombination,
   waitForOpenPort,
-} from './request.js';
+} from './arguments.js';
 
 const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
@@ -178,7 +178,7 @@ async function createCheckReporter(
 ): Promise<HealthReporter | undefined> {
   const { check, checkInterval, checkTimeout, checkRise, checkFall } = flags;
   if (check === undefined) return undefined;
-  const { runHealthCheck } = await import('../../check/runner.js');
+  const { runHealthCheck } = await import('../../check/health-check-runner.js');
   return (registration, signal) => {
     const checkOptions = {
       target: check(resolveListenAddress(registration.instance, registerArgs)),
@@ -459,7 +459,7 @@ async function warnIfSlowToListen(
 ): Promise<void> {
   await sleep(SLOW_START_WARNING_MS, undefined, { signal }).catch(() => {});
   if (signal.aborted) return;
-  const { probe } = await import('../../check/probe.js');
+  const { probe } = await import('../../check/health-probes.js');
   const probeSignal = AbortSignal.any([signal, AbortSignal.timeout(SLOW_START_WARNING_MS)]);
   const probes = hosts.map(async (host) => {
     const probeError = await probe({ type: 'tcp', host, port }, probeSignal);

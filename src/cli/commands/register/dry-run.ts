@@ -5,15 +5,15 @@
  */
 
 import type { Client, RegistrationPreview, SessionSummary } from '../../../client/index.js';
-import { parseAdvertisedAddress } from '../../../client/registration/address/advertise.js';
 import {
   AddressDetector,
   type ClusterAddresses,
-} from '../../../client/registration/address/detect.js';
-import { systemHostNetwork } from '../../../client/registration/address/interfaces.js';
-import { type ResolvedTarget, resolveTarget } from '../../../client/registration/target.js';
+} from '../../../client/registration/address/address-detector.js';
+import { parseAdvertisedAddress } from '../../../client/registration/address/advertise.js';
+import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
+import { type ResolvedTarget, resolveTarget } from '../../../client/registration/resolve-target.js';
 import { instancePath, instanceUrl } from '../../../codec/instance.js';
-import { describeSession, formatAddress } from '../../../format/names.js';
+import { describeSession, formatAddress } from '../../../format/addresses-and-ids.js';
 import { describeDuration } from '../../../format/units.js';
 import {
   type ErrorCode,
@@ -23,11 +23,11 @@ import {
 } from '../../../model/errors.js';
 import type { Instance, InstanceSpec } from '../../../model/instance.js';
 import { SESSION_GRACE_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../../../model/limits.js';
-import { messageWithoutCode } from '../../../rpc/failure.js';
+import { messageWithoutCode } from '../../../rpc/error-conversion.js';
 import { describeFailure, Exit } from '../../errors.js';
 import { describeTags } from '../../instance-event-format.js';
 import { printLine, renderFields } from '../../output.js';
-import type { RegisterArgs } from './request.js';
+import type { RegisterArgs } from './arguments.js';
 
 export interface IdHolder {
   readonly instance: Instance;

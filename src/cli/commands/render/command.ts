@@ -5,10 +5,10 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { HOOK_MS_DEFAULT, RENDER_DEBOUNCE_MS_DEFAULT } from '../../../model/client-limits.js';
-import { type Command, withClient } from '../../context.js';
+import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
-import type { Rendering } from './runner.js';
+import type { Rendering } from './render-loop.js';
 
 const TEMPLATE_HELP = `
 Templates use Mustache syntax. The section between {{#service web}} and {{/service web}} is rendered once for
@@ -62,7 +62,7 @@ async function runRender(
   templateArgs: readonly string[],
   { exec, once = false, debounce, execTimeout }: RenderFlags,
 ): Promise<void> {
-  const { runRenderLoop } = await import('./runner.js');
+  const { runRenderLoop } = await import('./render-loop.js');
   const renderings = await Promise.all(templateArgs.map(loadRendering));
   validateOutputPaths(renderings);
   if (exec !== undefined) execInitShellIfPid1();

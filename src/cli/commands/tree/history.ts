@@ -3,15 +3,16 @@
  * compares and restores them, and purges them (for leaked secrets).
  */
 
-import { auditInfo } from '../../../client/admin/actor.js';
+import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
 import { count, describeSize, describeTime } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
-import type { Command, Flags } from '../../context.js';
+import type { Command, Flags } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';
 import { nodeNotFoundError } from '../../hints/not-found.js';
 import { REASON_HELP } from '../../instance-actions.js';
 import { pick, toIsoTime } from '../../json-output.js';
+import { isDataFormat, parsePath, parseRevision } from '../../option-parsers.js';
 import {
   type Column,
   paint,
@@ -21,8 +22,7 @@ import {
   printRows,
   printText,
 } from '../../output.js';
-import { isDataFormat, parsePath, parseRevision } from '../../parse.js';
-import { decodeText, describePayload, toPayloadJson } from '../../values/payload.js';
+import { decodeText, describePayload, toPayloadJson } from '../../values/node-data.js';
 import { createParents, toWriteResult } from './write.js';
 
 interface HistoryOptions extends Flags {

@@ -5,12 +5,12 @@ import type { Client, QuotaView } from '../../../client/index.js';
 import { describeSize } from '../../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { isWithin, ROOT } from '../../../model/path.js';
-import type { Command, Flags } from '../../context.js';
+import type { Command, Flags } from '../../command-helpers.js';
 import { type Exit, Failure, UsageError } from '../../errors.js';
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
+import { isDataFormat, parseCount, parsePath, parseSizeOption } from '../../option-parsers.js';
 import { type Column, printRows, printText } from '../../output.js';
-import { isDataFormat, parseCount, parsePath, parseSizeOption } from '../../parse.js';
-import { listNodes } from '../../walk.js';
+import { listNodes } from '../../paginated-listing.js';
 
 type QuotaOptions = Flags & {
   readonly nodes?: number;

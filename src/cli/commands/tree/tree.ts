@@ -4,7 +4,7 @@
  */
 
 import type { Client, TreeNode } from '../../../client/index.js';
-import { describeSession } from '../../../format/names.js';
+import { describeSession } from '../../../format/addresses-and-ids.js';
 import {
   describeAgo,
   describeDuration,
@@ -13,12 +13,19 @@ import {
 } from '../../../format/units.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../model/node.js';
 import { lastPathSegment, ROOT } from '../../../model/path.js';
-import { type Command, type Flags, withClient } from '../../context.js';
+import { type Command, type Flags, withClient } from '../../command-helpers.js';
 import { Failure, UsageError } from '../../errors.js';
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
-import type { ImportFlags } from '../../import/run.js';
+import type { ImportFlags } from '../../import/run-import.js';
 import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
 import { toStatJson } from '../../json-output.js';
+import {
+  describeAcl,
+  isDataFormat,
+  parseAclEntry,
+  parseCount,
+  parsePath,
+} from '../../option-parsers.js';
 import {
   type Column,
   note,
@@ -31,9 +38,8 @@ import {
   printText,
   writeBytes,
 } from '../../output.js';
-import { describeAcl, isDataFormat, parseAclEntry, parseCount, parsePath } from '../../parse.js';
-import { formatForTerminal, toPayloadJson } from '../../values/payload.js';
-import { listNodes, takeFirst } from '../../walk.js';
+import { listNodes, takeFirst } from '../../paginated-listing.js';
+import { formatForTerminal, toPayloadJson } from '../../values/node-data.js';
 import { addDiff, addHistory, addRestore } from './history.js';
 import { addDu, addQuota } from './quota.js';
 import { addTreeWatch } from './watch.js';
@@ -283,7 +289,7 @@ function addImport(program: Command): void {
           'specify either a file or --from with a ZooKeeper URL',
           'see `rollcall tree import --help`',
         );
-      const { runImport } = await import('../../import/run.js');
+      const { runImport } = await import('../../import/run-import.js');
       await withClient(command, (client) => runImport(client, file, flags));
     })
     .examples([

@@ -3,12 +3,12 @@
 import { InvalidArgumentError, Option } from 'commander';
 import type * as api from '../../../client/index.js';
 import { count } from '../../../format/units.js';
-import type { Command, Flags } from '../../context.js';
+import type { Command, Flags } from '../../command-helpers.js';
 import { describeResync, STALE_NOTE } from '../../instance-event-format.js';
 import { toIsoTime } from '../../json-output.js';
+import { isDataFormat, parsePath } from '../../option-parsers.js';
 import { paintEvent, printable, printEvent, printLine } from '../../output.js';
-import { isDataFormat, parsePath } from '../../parse.js';
-import { describePayload, toPayloadJson } from '../../values/payload.js';
+import { describePayload, toPayloadJson } from '../../values/node-data.js';
 
 type WatchFlags = Flags & {
   readonly scope: api.WatchScopeName;

@@ -4,16 +4,16 @@
  */
 
 import { Option } from 'commander';
-import { auditInfo } from '../../../client/admin/actor.js';
+import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type * as api from '../../../client/index.js';
 import { count, describeSize } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import type { AclEntry } from '../../../model/node.js';
 import { parentPath, ROOT, validatePath } from '../../../model/path.js';
-import { type Command, type Flags, withClient } from '../../context.js';
+import { type Command, type Flags, withClient } from '../../command-helpers.js';
 import { Exit, Failure, UsageError } from '../../errors.js';
-import { type ProgramExit, runProgram } from '../../exec/run.js';
+import { type ProgramExit, runProgram } from '../../exec/run-program.js';
 import {
   execInitShellIfPid1,
   keepAliveUntilAbort,
@@ -22,10 +22,15 @@ import {
 } from '../../exec/signals.js';
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
 import { computeImpact, describeImpact, toInstanceNames } from '../../instance-actions.js';
+import {
+  parseAclEntry,
+  parseDurationOption,
+  parseNewPath,
+  parsePath,
+} from '../../option-parsers.js';
 import { note, printable, printText } from '../../output.js';
-import { parseAclEntry, parseDurationOption, parseNewPath, parsePath } from '../../parse.js';
-import { readPayload } from '../../values/payload.js';
-import { listNodes } from '../../walk.js';
+import { listNodes } from '../../paginated-listing.js';
+import { readPayload } from '../../values/node-data.js';
 
 /** The version and revision of a node after a write. */
 interface WriteResult {

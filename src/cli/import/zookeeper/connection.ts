@@ -10,7 +10,7 @@ import { Notifier } from '../../../client/core/observable.js';
 import { parseHostPort } from '../../../lib/net/address.js';
 import type { Secret } from '../../../lib/secret.js';
 import { NAMES_BYTES_MAX } from '../../../model/limits.js';
-import { AUTH_FAILED, OK } from '../../../protocols/zookeeper/jute/codes.js';
+import { AUTH_FAILED, OK } from '../../../protocols/zookeeper/jute/error-codes.js';
 import { FrameDecoder } from '../../../protocols/zookeeper/jute/framing.js';
 import {
   AUTH,

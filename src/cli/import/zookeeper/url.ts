@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander';
 import { Secret } from '../../../lib/secret.js';
 import { ROOT, validatePath } from '../../../model/path.js';
-import { parseEndpoints } from '../../parse.js';
+import { parseEndpoints } from '../../option-parsers.js';
 
 export interface ZooKeeperUrl {
   readonly addresses: readonly string[];

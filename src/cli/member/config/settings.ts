@@ -17,10 +17,10 @@ import {
   LISTENERS,
   type ListenerDefinition,
   OPTIONAL_LISTENERS,
-} from '../../../protocols/definitions.js';
+} from '../../../protocols/listener-definitions.js';
 import { ANY_MEMBER, validateMemberIdentity } from '../../../security/tls/uri-identity.js';
 import type { InitialMember } from '../../../server/data-dir.js';
-import type { ProtocolSettings } from '../../../server/protocol.js';
+import type { ProtocolSettings } from '../../../server/protocol-adapter.js';
 import {
   isHost,
   MEMBER_NAME,

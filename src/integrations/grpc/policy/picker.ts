@@ -6,7 +6,7 @@
 
 import type { experimental, Metadata } from '@grpc/grpc-js';
 import { route } from '../../../catalog/routing.js';
-import { parseSplit } from '../../../catalog/split.js';
+import { parseSplit } from '../../../catalog/traffic-split.js';
 import type * as api from '../../../client/index.js';
 import { classifyGrpcStatus } from '../../../model/error-classification.js';
 import { isRollcallError } from '../../../model/errors.js';

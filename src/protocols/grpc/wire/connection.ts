@@ -17,9 +17,10 @@ import {
   UNAUTHORIZED_CALLS_GUARANTEED,
   UNAUTHORIZED_CALLS_MAX,
 } from '../../../model/limits.js';
-import { isFromThisMachine } from '../../listener.js';
+import { isFromThisMachine } from '../../client-listener.js';
 import { RequestScheduler } from '../../request-scheduler.js';
 import { UNAUTHORIZED_BYTES_GUARANTEED, UNFINISHED_REQUESTS_BYTES_MAX } from '../limits.js';
+import { getSendBudget } from './send-budget.js';
 import {
   type CallConnection,
   type CallOptions,
@@ -27,8 +28,7 @@ import {
   ServerCall,
   type WireHandler,
   type WireMethod,
-} from './call.js';
-import { getSendBudget } from './send-budget.js';
+} from './server-call.js';
 
 /** How many times a connection's activity is checked in each keepalive interval. */
 const CHECKS_PER_KEEPALIVE = 4;

@@ -7,7 +7,7 @@
 import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import type { Instance } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
-import { fieldNames } from '../../../rpc/json.js';
+import { fieldNames } from '../../../rpc/proto-json.js';
 
 /** The JSON values of fields that an instance may lack. */
 const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {

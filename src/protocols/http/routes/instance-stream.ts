@@ -5,25 +5,25 @@
  */
 import type { ViewSubscription } from '../../../api/cache/materializer.js';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
-import type { InstanceChange } from '../../../catalog/changes.js';
 import {
   changesBetween,
   type EffectiveView,
   effectiveView,
   isUnrouted,
   registeredView,
-} from '../../../catalog/effective-view.js';
-import { matchesFilter } from '../../../catalog/filter.js';
+} from '../../../catalog/effective-instances.js';
+import type { InstanceChange } from '../../../catalog/instance-changes.js';
+import { matchesFilter } from '../../../catalog/instance-filter.js';
 import type { Time } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
-import { toSettingsMessage } from '../../../rpc/convert.js';
-import { toJson } from '../../../rpc/json.js';
-import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
+import { toSettingsMessage } from '../../../rpc/proto-conversions.js';
+import { toJson } from '../../../rpc/proto-json.js';
+import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { serializeInstance, serializeInstances } from './instance-json.js';
-import { getPrincipal, type Request } from './request.js';
-import type { RouteDeps } from './route.js';
+import { getPrincipal, type Request } from './request-params.js';
+import type { RouteDeps } from './route-builders.js';
 import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
 
 export function streamService(

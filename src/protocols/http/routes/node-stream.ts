@@ -7,13 +7,17 @@ import { getRejection } from '../../../api/operation.js';
 import { formatEpochToken } from '../../../model/cluster-epoch.js';
 import type { RollcallError } from '../../../model/errors.js';
 import type { EventBatch } from '../../../model/event.js';
-import { asRevision } from '../../../model/ids.js';
-import { toEventsMessage, toSnapshotNodeMessage, toWireMs } from '../../../rpc/convert.js';
-import { toJson } from '../../../rpc/json.js';
-import type { Attachment, Delivery, WatchStart } from '../../../server/service.js';
-import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
-import { getPrincipal, type Request } from './request.js';
-import type { RouteDeps } from './route.js';
+import { asRevision } from '../../../model/id-types.js';
+import {
+  toEventsMessage,
+  toSnapshotNodeMessage,
+  toWireMs,
+} from '../../../rpc/proto-conversions.js';
+import { toJson } from '../../../rpc/proto-json.js';
+import type { Attachment, Delivery, WatchStart } from '../../../server/member-api.js';
+import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
+import { getPrincipal, type Request } from './request-params.js';
+import type { RouteDeps } from './route-builders.js';
 import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
 
 export interface WatchTarget {

@@ -2,17 +2,17 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { VERSION } from '../../../gen/version.js';
-import { NAMESPACE_HEADER } from '../../../rpc/definitions.js';
 import {
   extractProtoComments,
   fieldSchema,
   type JsonSchema,
   messageSchemas,
   type ProtoComments,
-} from '../../../rpc/json.js';
-import { PACKAGE_DIR } from '../ui/files.js';
-import type { Parameters } from './request.js';
-import type { Route } from './route.js';
+} from '../../../rpc/proto-json.js';
+import { NAMESPACE_HEADER } from '../../../rpc/service-definitions.js';
+import { PACKAGE_DIR } from '../ui/static-files.js';
+import type { Parameters } from './request-params.js';
+import type { Route } from './route-builders.js';
 
 const PROTOS = join(PACKAGE_DIR, 'proto', 'rollcall', 'v1');
 

@@ -5,7 +5,7 @@
 
 import { parseEpochToken } from '../../../model/cluster-epoch.js';
 import { invalidArgument } from '../../../model/errors.js';
-import type { Request } from './request.js';
+import type { Request } from './request-params.js';
 
 export interface EventId {
   readonly clusterEpoch: string;

@@ -4,7 +4,6 @@
  */
 
 import { LocalClient } from '../../../api/local-client.js';
-import { checkPermission, MEMBER_OPERATIONS } from '../../../api/member.js';
 import {
   type FanOutResult,
   fanOutToMembers,
@@ -12,19 +11,20 @@ import {
   type RequestOf,
   type ResponseOf,
 } from '../../../api/member-fanout.js';
+import { checkPermission, MEMBER_OPERATIONS } from '../../../api/member-operations.js';
 import { createMemberNameLookup, expectQueryResult } from '../../../api/operation.js';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
-import { NO_INDEX } from '../../../model/ids.js';
-import { services } from '../../../rpc/definitions.js';
+import { NO_INDEX } from '../../../model/id-types.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
-import { toPlainMessage } from '../../../rpc/schema.js';
-import type { Query, QueryResult } from '../../../server/query.js';
-import type { Service } from '../../../server/service.js';
+import { toPlainMessage } from '../../../rpc/protobuf-schema.js';
+import { services } from '../../../rpc/service-definitions.js';
+import type { Service } from '../../../server/member-api.js';
+import type { Query, QueryResult } from '../../../server/read-query-types.js';
 import { UI_CACHED_RESPONSES_MAX } from '../limits.js';
-import type { RouteDeps } from '../routes/route.js';
+import type { RouteDeps } from '../routes/route-builders.js';
 
 export interface Viewer {
   readonly principal: Principal;

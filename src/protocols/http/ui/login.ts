@@ -4,8 +4,8 @@ import { quotaKey } from '../../../admission/fair-share.js';
 import { invalidArgument, RollcallError } from '../../../model/errors.js';
 import { type HttpAuthenticator, type HttpEnv, isSameOrigin } from '../auth.js';
 import { UI_SESSION_MS_MAX } from '../limits.js';
-import { problemResponse } from '../problem.js';
-import { type Request, readJsonBody } from '../routes/request.js';
+import { problemResponse } from '../problem-details.js';
+import { type Request, readJsonBody } from '../routes/request-params.js';
 
 /**
  * Adds the sign-in and sign-out routes. They precede authentication, because their clients have no

@@ -1,12 +1,12 @@
 /** Builds the web UI's overview: current problems, when they began, and recent changes. */
 import { compareHealth } from '../../../model/service-health.js';
 import type { HealthIssue, OverviewView, ServiceRow } from '../../../model/ui-views.js';
-import { findSlowServices, getFailingSince, getRecentCallStats } from './calls.js';
+import { findSlowServices, getFailingSince, getRecentCallStats } from './call-stats.js';
+import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './cluster-view.js';
 import type { ViewDataSource } from './data-source.js';
-import { RECENT_WINDOW_MS } from './departures.js';
-import { getEventsSince, toEventRow } from './events.js';
-import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './members.js';
-import { listAllServices, sumCounts, toHealthIssue } from './services.js';
+import { RECENT_WINDOW_MS } from './departed-instances.js';
+import { getEventsSince, toEventRow } from './events-view.js';
+import { listAllServices, sumCounts, toHealthIssue } from './service-list-view.js';
 
 const LINES_MAX = 50;
 

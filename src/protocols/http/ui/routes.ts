@@ -5,10 +5,10 @@ import { quotaKey } from '../../../admission/fair-share.js';
 import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import type { HttpClient, HttpEnv } from '../auth.js';
-import { EventStream, type EventStreamDeps, encodeText } from '../event-stream.js';
-import { sendJson } from '../response.js';
-import { getPrincipal } from '../routes/request.js';
-import type { RouteDeps } from '../routes/route.js';
+import { sendJson } from '../response-writer.js';
+import { getPrincipal } from '../routes/request-params.js';
+import type { RouteDeps } from '../routes/route-builders.js';
+import { EventStream, type EventStreamDeps, encodeText } from '../sse-stream.js';
 import type { ViewDeps } from './data-source.js';
 import { type BuiltView, isViewName, ViewCache, type ViewRequest } from './view-cache.js';
 

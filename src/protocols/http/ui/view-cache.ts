@@ -16,15 +16,15 @@ import {
   UI_REFRESH_INTERVAL_MS,
   UI_VIEW_IDLE_MS,
 } from '../limits.js';
+import { buildClusterView } from './cluster-view.js';
 import { ViewDataCache, ViewDataSource, type ViewDeps, type Viewer } from './data-source.js';
-import { buildEventsView } from './events.js';
-import { buildSearchView } from './find.js';
-import { buildClusterView } from './members.js';
+import { buildEventsView } from './events-view.js';
 import { buildOverview } from './overview.js';
-import type { Query } from './query.js';
-import { buildServiceView } from './service.js';
-import { buildServicesView } from './services.js';
-import { buildNodeView } from './tree.js';
+import type { Query } from './query-params.js';
+import { buildSearchView } from './search-view.js';
+import { buildServiceView } from './service-detail-view.js';
+import { buildServicesView } from './service-list-view.js';
+import { buildNodeView } from './tree-node-view.js';
 import { buildViewMetadata } from './view-metadata.js';
 
 type ViewBuilder = (source: ViewDataSource, query: Query) => Promise<object>;

@@ -4,8 +4,8 @@
  */
 import { DEFAULT_NAMESPACE, qualifyPath, resolveNamespaceRoot } from '../../../model/namespace.js';
 import type { ViewMetadata } from '../../../model/ui-views.js';
+import { getLeaderlessSince } from './cluster-view.js';
 import type { ViewDataSource } from './data-source.js';
-import { getLeaderlessSince } from './members.js';
 
 /** Builds a view's metadata. `subject` is the path of the node that the view shows. */
 export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {

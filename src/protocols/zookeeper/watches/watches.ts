@@ -13,13 +13,13 @@ import {
   type EventType as TreeEventType,
   visibleEventType,
 } from '../../../model/event.js';
-import type { Revision } from '../../../model/ids.js';
+import type { Revision } from '../../../model/id-types.js';
 import { parentPath } from '../../../model/path.js';
-import type { Query, QueryResult } from '../../../server/query.js';
-import type { Request, WatchScope, WatchStart } from '../../../server/service.js';
+import type { Request, WatchScope, WatchStart } from '../../../server/member-api.js';
+import type { Query, QueryResult } from '../../../server/read-query-types.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';
-import type { WatchEvent } from '../jute/replies.js';
+import type { WatchEvent } from '../jute/reply-writer.js';
 
 export const DATA = 1;
 export const CHILDREN = 2;

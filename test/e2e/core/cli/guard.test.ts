@@ -3,7 +3,7 @@
  * short-lived shells.
  */
 import { expect, it } from 'vitest';
-import { startGuarded } from '../../../../src/cli/exec/run.js';
+import { startGuarded } from '../../../../src/cli/exec/run-program.js';
 
 const runShell = (script: string, environment: NodeJS.ProcessEnv = process.env) =>
   startGuarded(['sh', '-c', script], environment);

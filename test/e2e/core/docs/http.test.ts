@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/table.js';
+import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/route-table.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { hasCommand } from '../../../support/languages.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';

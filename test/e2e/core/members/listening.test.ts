@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { listenForClients } from '../../../../src/protocols/listener.js';
+import { listenForClients } from '../../../../src/protocols/client-listener.js';
 import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
 
 const CLIENTS = 1_000;

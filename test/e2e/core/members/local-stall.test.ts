@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { PEER_PROTOCOL_VERSION } from '../../../../src/codec/peer.js';
+import { PEER_PROTOCOL_VERSION } from '../../../../src/codec/peer-messages.js';
 import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
 import type { PeerHello } from '../../../../src/model/peer-messages.js';
 import { encodeFrame, PREFACE } from '../../../../src/transport/link/frame.js';

@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openStorage } from '../../../../src/storage/open.js';
+import { openStorage } from '../../../../src/storage/open-storage.js';
 import { errorWith } from '../../../support/errors.js';
 import { expectedEntries, formatEntries } from '../../../support/storage/wal-support.js';
 import { temporaryDirectory } from '../../../support/temporary-directory.js';

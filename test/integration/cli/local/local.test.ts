@@ -14,7 +14,7 @@ import {
   planMembers,
   writeEndpointFile,
 } from '../../../../src/cli/local-cluster.js';
-import { OPTIONAL_LISTENERS } from '../../../../src/protocols/definitions.js';
+import { OPTIONAL_LISTENERS } from '../../../../src/protocols/listener-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/redact.js';
 

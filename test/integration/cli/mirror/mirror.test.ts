@@ -3,10 +3,13 @@
  * side, and never replaces a server that registers itself.
  */
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
 import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
-import { Mirror } from '../../../../src/cli/commands/mirror/mirror.js';
-import type { MirrorSource, SourceListReader } from '../../../../src/cli/commands/mirror/source.js';
+import { Mirror } from '../../../../src/cli/commands/mirror/reconciler.js';
+import type {
+  MirrorSource,
+  SourceListReader,
+} from '../../../../src/cli/commands/mirror/source-interface.js';
 import { ZooKeeperSource } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 import type { Client } from '../../../../src/client/index.js';
 import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';

@@ -5,7 +5,7 @@
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/split.js';
+import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';

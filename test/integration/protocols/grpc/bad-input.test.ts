@@ -9,8 +9,8 @@ import { gzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { REQUEST_BYTES_MAX } from '../../../../src/model/limits.js';
-import { services } from '../../../../src/rpc/definitions.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 import { bytesField as field, numberField as number } from '../../../support/protobuf.js';
 import {
   expectErrorCodes,

@@ -6,7 +6,7 @@ import { connect as dial } from 'node:http2';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import type { WatchResponse } from '../../../../src/gen/index.js';
-import { codec, services } from '../../../../src/rpc/definitions.js';
+import { codec, services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 

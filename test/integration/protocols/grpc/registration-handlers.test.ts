@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { RegistrationStatus } from '../../../../src/gen/index.js';
-import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 

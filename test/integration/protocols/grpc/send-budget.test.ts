@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CONNECTION_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
-import { codec, services } from '../../../../src/rpc/definitions.js';
+import { codec, services } from '../../../../src/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

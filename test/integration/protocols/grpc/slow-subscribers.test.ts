@@ -6,17 +6,17 @@
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/split.js';
+import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { SubscribeResponse } from '../../../../src/gen/index.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
-import { createContext } from '../../../../src/protocols/grpc/context.js';
+import { createContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import {
   SNAPSHOTS_AT_ONCE_MAX,
   SUBSCRIPTIONS_WAITING_MAX,
 } from '../../../../src/protocols/grpc/limits.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
-import { codec, services } from '../../../../src/rpc/definitions.js';
+import { codec, services } from '../../../../src/rpc/service-definitions.js';
 import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
 import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
-import { services } from '../../../../src/rpc/definitions.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 import {
   eventually,
   Harness,

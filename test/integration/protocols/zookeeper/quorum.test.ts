@@ -1,6 +1,6 @@
 /** Tests how ZooKeeper clients are affected when members are partitioned or killed. */
 import { expect, it, onTestFinished } from 'vitest';
-import { NOT_READ_ONLY, OK } from '../../../../src/protocols/zookeeper/jute/codes.js';
+import { NOT_READ_ONLY, OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import {
   startTestCluster,
   type TestCluster,

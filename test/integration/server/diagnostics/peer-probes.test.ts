@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { probePeers } from '../../../../src/server/diagnostics/self-check.js';
-import type { MemberView } from '../../../../src/server/service.js';
+import type { MemberView } from '../../../../src/server/member-api.js';
 import { freePorts } from '../../../support/ports.js';
 
 test('a member probes the peer and client ports of the other members and reports why a port is unreachable', async () => {

@@ -11,7 +11,7 @@ import {
   revokeToken,
 } from '../../../../src/cli/commands/access.js';
 import { CAUSES } from '../../../../src/cli/errors.js';
-import { takeFirst } from '../../../../src/cli/walk.js';
+import { takeFirst } from '../../../../src/cli/paginated-listing.js';
 import type { Client } from '../../../../src/client/index.js';
 import { connect } from '../../../support/client.js';
 import { mentioning } from '../../../support/errors.js';

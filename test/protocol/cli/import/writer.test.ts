@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ImportStats, type PortableNode } from '../../../../src/cli/import/ndjson.js';
-import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run.js';
+import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run-import.js';
 import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
 import { Secret } from '../../../../src/lib/secret.js';

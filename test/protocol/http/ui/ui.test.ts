@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { OverviewView } from '../../../../src/model/ui-views.js';
 import type { HttpEnv } from '../../../../src/protocols/http/auth.js';
 import { startHttpServer, withoutPrefix } from '../../../../src/protocols/http/server.js';
-import { serveUiFiles } from '../../../../src/protocols/http/ui/files.js';
+import { serveUiFiles } from '../../../../src/protocols/http/ui/static-files.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 

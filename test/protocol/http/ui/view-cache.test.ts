@@ -5,8 +5,8 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
-import { createApi } from '../../../../src/protocols/http/api.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../src/protocols/http/limits.js';
+import { createApi } from '../../../../src/protocols/http/rest-api.js';
 import { ViewCache, type ViewRequest } from '../../../../src/protocols/http/ui/view-cache.js';
 import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import {
   HealthCheck,
   type HealthCheckOptions,
-} from '../../../../src/integrations/servers/served.js';
+} from '../../../../src/integrations/servers/served-app.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
 import { useServeFixture } from '../../../support/integrations/servers/setup.js';

@@ -6,7 +6,7 @@
  * or the quorum would grow.
  */
 
-import type { MemberId } from '../../../../src/model/ids.js';
+import type { MemberId } from '../../../../src/model/id-types.js';
 import { quorumSize } from '../../../../src/model/membership.js';
 import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';

@@ -7,7 +7,7 @@
  */
 import { decodeCommand } from '../../../../src/codec/command.js';
 import type { ExpireSession } from '../../../../src/model/command.js';
-import type { SessionId } from '../../../../src/model/ids.js';
+import type { SessionId } from '../../../../src/model/id-types.js';
 import type { SessionReport, SessionReportReply } from '../../../../src/model/peer-messages.js';
 import type { LogBatch } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';

@@ -4,7 +4,7 @@
  * confirmed it. The checker observes each member's messages and log writes in order.
  */
 
-import { asSessionId } from '../../../../src/model/ids.js';
+import { asSessionId } from '../../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../../src/model/peer-messages.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';

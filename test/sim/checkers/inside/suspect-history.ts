@@ -1,9 +1,9 @@
 /** Records, from the committed log, every state that a service with suspects goes through. */
 
-import { getSide, parseSplit } from '../../../../src/catalog/split.js';
+import { getSide, parseSplit } from '../../../../src/catalog/traffic-split.js';
 import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
 import { isInstancePath } from '../../../../src/codec/instance.js';
-import { decodeSettings } from '../../../../src/codec/settings.js';
+import { decodeSettings } from '../../../../src/codec/service-settings.js';
 import type { CommandBody, EntryContext } from '../../../../src/model/command.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
 import { type Instance, isHealthy } from '../../../../src/model/instance.js';

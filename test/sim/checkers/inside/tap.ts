@@ -4,7 +4,7 @@
  * call.
  */
 
-import type { MemberId } from '../../../../src/model/ids.js';
+import type { MemberId } from '../../../../src/model/id-types.js';
 import type { PeerMessage } from '../../../../src/model/peer-messages.js';
 import type { LogWrite, SnapshotMeta } from '../../../../src/model/raft-log.js';
 import type { LogStore, RecoveredLog } from '../../../../src/storage/wal.js';

@@ -3,10 +3,11 @@
  * model shares only types and path helpers with the production state machine that it checks, and
  * none of its decision logic.
  */
+
+import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
 import type { Cause, EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../../src/model/ids.js';
+import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
 import type { NodeStat, Override, QuotaLimits, TreeNode } from '../../../../src/model/node.js';
-import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import { isWithin, parentPath } from '../../../../src/model/path.js';
 import type { Versions } from './versions.js';
 

@@ -11,9 +11,9 @@ import type {
   SetSettings,
   UpdateInstance,
 } from '../../../../src/model/command.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import { type ModelApplyContext, rejection } from './apply-context.js';
 
 const SERVICES_PATH = '/services';

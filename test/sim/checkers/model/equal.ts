@@ -2,9 +2,10 @@
  * Compares actual and expected nodes, events and outcomes. Only the fields that the contract
  * guarantees are compared, not member-specific ones.
  */
+
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import type { NodeStat, Override, TreeNode } from '../../../../src/model/node.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
 
 export function areBytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   if (a === b) return true;

@@ -5,10 +5,10 @@
  */
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
 import { parentPath } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import {

@@ -17,7 +17,6 @@ import type {
   Transact,
   TransactOperation,
 } from '../../../../src/model/command.js';
-import type { TreeNode } from '../../../../src/model/node.js';
 import type {
   CheckedOutcome,
   CreatedOutcome,
@@ -26,7 +25,8 @@ import type {
   RejectedOutcome,
   SetDataOutcome,
   TransactResult,
-} from '../../../../src/model/outcome.js';
+} from '../../../../src/model/command-outcome.js';
+import type { TreeNode } from '../../../../src/model/node.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
 import { ModelApplyContext, rejection } from './apply-context.js';
 import { areBytesEqual } from './equal.js';

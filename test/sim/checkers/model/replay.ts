@@ -5,9 +5,9 @@
  * operations are checked against what really happened.
  */
 import type { CommandBody } from '../../../../src/model/command.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry, History, OperationRecord, Violation } from '../history.js';
 import { batchDifference, getEvents, listDifference, outcomeDifference } from './equal.js';

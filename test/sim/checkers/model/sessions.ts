@@ -9,9 +9,9 @@ import type {
   ExpireSession,
   OpenSession,
 } from '../../../../src/model/command.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { Cause } from '../../../../src/model/event.js';
-import { asSessionId } from '../../../../src/model/ids.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
+import { asSessionId } from '../../../../src/model/id-types.js';
 import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import { type ModelApplyContext, type ModelSession, rejection } from './apply-context.js';

@@ -6,12 +6,12 @@ import {
   isInstancePath,
   markAsSuspect,
 } from '../../../../src/codec/instance.js';
-import { decodeSettings } from '../../../../src/codec/settings.js';
+import { decodeSettings } from '../../../../src/codec/service-settings.js';
 import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/model/command.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
 import {
   type ModelApplyContext,

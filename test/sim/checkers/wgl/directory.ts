@@ -5,10 +5,10 @@
  */
 
 import type { Create, Guard, SetData, TransactOperation } from '../../../../src/model/command.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { NodeKind, TreeNode } from '../../../../src/model/node.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
 import { isWithin, parentPath } from '../../../../src/model/path.js';
-import type { Query, QueryResult } from '../../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
 import { mixHash, type SearchState, type Step } from './search.js';
 
 export interface Entry {

@@ -6,7 +6,7 @@
 
 import type { Logger } from '../../../../src/lib/environment.js';
 import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
-import type { Service } from '../../../../src/server/service.js';
+import type { Service } from '../../../../src/server/member-api.js';
 import { createProcessTime } from '../../clock.js';
 import type { SimProcess } from '../../process.js';
 import type { SeededRandom, World } from '../../world.js';

@@ -4,7 +4,7 @@
  * commands.
  */
 import { encodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/settings.js';
+import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import type {
   CommandBody,
   Create,
@@ -12,8 +12,8 @@ import type {
   TransactOperation,
   TreeOperation,
 } from '../../../../src/model/command.js';
-import { asSessionId, type Revision } from '../../../../src/model/ids.js';
-import type { Outcome } from '../../../../src/model/outcome.js';
+import type { Outcome } from '../../../../src/model/command-outcome.js';
+import { asSessionId, type Revision } from '../../../../src/model/id-types.js';
 import { spec } from '../../../support/instance.js';
 import type { SeededRandom } from '../../world.js';
 

@@ -4,8 +4,8 @@
  */
 
 import type { ErrorCode } from '../../../../src/model/errors.js';
-import { asRevision } from '../../../../src/model/ids.js';
-import type { Query, QueryResult } from '../../../../src/server/query.js';
+import { asRevision } from '../../../../src/model/id-types.js';
+import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';

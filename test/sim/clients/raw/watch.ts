@@ -5,9 +5,9 @@
  */
 
 import type { EventBatch } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Delivery, WatchScope } from '../../../../src/server/service.js';
+import type { Delivery, WatchScope } from '../../../../src/server/member-api.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { UnsentRequest } from './link.js';
 

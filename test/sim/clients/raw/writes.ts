@@ -5,8 +5,8 @@
  */
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
 import type { ErrorCode } from '../../../../src/model/errors.js';
-import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { Link, Reply, ReplyCallback, UnsentRequest } from './link.js';

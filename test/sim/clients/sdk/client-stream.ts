@@ -11,9 +11,9 @@ import {
 } from '../../../../src/client/core/grpc-channel.js';
 import type * as wire from '../../../../src/gen/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
-import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
-import { services } from '../../../../src/rpc/definitions.js';
+import type { CallStatus } from '../../../../src/protocols/grpc/error-status.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';

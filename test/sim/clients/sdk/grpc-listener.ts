@@ -2,9 +2,9 @@
  * The simulated gRPC listener for one boot of a member. It runs the production handlers over
  * in-memory connections, in virtual time.
  */
-import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/context.js';
-import { createServiceBindings } from '../../../../src/protocols/grpc/services.js';
-import { shuttingDownError } from '../../../../src/protocols/grpc/status.js';
+import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
+import { shuttingDownError } from '../../../../src/protocols/grpc/error-status.js';
+import { createServiceBindings } from '../../../../src/protocols/grpc/service-bindings.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import { type ListenerOptions, METRICS, MemberListener, THROWING_LOGGER } from '../net/listener.js';

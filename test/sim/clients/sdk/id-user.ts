@@ -3,7 +3,7 @@
  * that IDs are unique across all clients and increase within one generator.
  */
 import type { Ids } from '../../../../src/client/index.js';
-import { createIdGenerator } from '../../../../src/client/recipes/ids.js';
+import { createIdGenerator } from '../../../../src/client/recipes/id-generator.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';

@@ -4,15 +4,15 @@
  * callers got enough responses from it at the previous weight (T2).
  */
 
+import { DEFAULT_LIMITS } from '../../../../src/catalog/canary-analysis.js';
 import {
   isRolloutFinished,
   parseRollout,
   toRolloutFields,
 } from '../../../../src/catalog/rollout.js';
 import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-baseline.js';
-import { DEFAULT_LIMITS } from '../../../../src/catalog/rollout-verdict.js';
-import { getStageKey } from '../../../../src/catalog/split.js';
-import { driveRollout } from '../../../../src/cli/rollout/apply-step.js';
+import { getStageKey } from '../../../../src/catalog/traffic-split.js';
+import { driveRollout } from '../../../../src/cli/rollout/rollout-controller.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';

@@ -5,8 +5,8 @@
  * weight grows; and no call uses older settings than its caller has seen.
  */
 
-import { applySpecDefaults } from '../../../../src/catalog/spec.js';
-import { parseSplit, toSplitFields } from '../../../../src/catalog/split.js';
+import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
+import { parseSplit, toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import type { Split } from '../../../../src/model/split.js';

@@ -6,7 +6,7 @@
 import { CallTimes } from '../../../../src/lib/latency-histogram.js';
 import type { CallStatsRow } from '../../../../src/model/call-stats.js';
 import { CALLS_MINUTES } from '../../../../src/model/limits.js';
-import type { Sink } from '../../../../src/server/service.js';
+import type { Sink } from '../../../../src/server/member-api.js';
 import type { SimCluster } from '../../interfaces.js';
 import type { Boot } from '../../sim-member.js';
 import { SeededRandom } from '../../world.js';

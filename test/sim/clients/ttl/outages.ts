@@ -6,7 +6,7 @@
 import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
 import { withLocalClient } from '../../../../src/api/local-client.js';
 import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
-import { encodeSettings } from '../../../../src/codec/settings.js';
+import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { createProcessTime } from '../../clock.js';
 import type { Fleet, SimCluster, SimProgram } from '../../interfaces.js';

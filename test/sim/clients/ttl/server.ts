@@ -8,7 +8,7 @@ import { instancePath } from '../../../../src/codec/instance.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
-import { services } from '../../../../src/rpc/definitions.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import { createProcessTime } from '../../clock.js';
 import type { SimCluster, SimProgram } from '../../interfaces.js';

@@ -3,7 +3,7 @@
  * requests and sets watches.
  */
 
-import { asSessionId } from '../../../../src/model/ids.js';
+import { asSessionId } from '../../../../src/model/id-types.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
 import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 import type { RecordedResult } from '../../checkers/history.js';

@@ -4,10 +4,10 @@
  */
 
 import type { Create, TransactOperation } from '../../../../src/model/command.js';
+import type { Outcome, TransactResult } from '../../../../src/model/command-outcome.js';
 import type { RejectionCode } from '../../../../src/model/errors.js';
 import type { NodeKind, NodeStat } from '../../../../src/model/node.js';
-import type { Outcome, TransactResult } from '../../../../src/model/outcome.js';
-import type { Query, QueryResult } from '../../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
 import { arrayToNameList } from '../../../support/names.js';
 import {
   getOpcode,

@@ -3,7 +3,7 @@
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
-import type { ProtocolServerFactory } from '../../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../../src/server/protocol-adapter.js';
 import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 

@@ -7,10 +7,10 @@ import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen
 import type { Time } from '../../../../src/lib/environment.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
-import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
-import type { ProtocolServerFactory } from '../../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../../src/server/protocol-adapter.js';
 import { FastForwardClock } from '../../fast-forward-clock.js';
 import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
 

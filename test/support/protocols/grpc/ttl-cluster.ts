@@ -3,8 +3,8 @@
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll } from 'vitest';
-import { services } from '../../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../drill.js';
 import { callOn } from './harness.js';

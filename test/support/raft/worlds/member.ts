@@ -4,7 +4,7 @@
  * Invariants that concern a single member are checked here, at the moment they are violated.
  */
 
-import { asIndex, asTerm, type Index } from '../../../../src/model/ids.js';
+import { asIndex, asTerm, type Index } from '../../../../src/model/id-types.js';
 import type {
   HardState,
   LogBatch,

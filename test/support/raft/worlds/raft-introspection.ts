@@ -5,7 +5,7 @@
  */
 
 import type { LogBatch } from '../../../../src/model/raft-log.js';
-import { describeLogBatch } from '../../../../src/raft/describe.js';
+import { describeLogBatch } from '../../../../src/raft/debug-format.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { ConsensusState } from '../../../../src/raft/state.js';
 

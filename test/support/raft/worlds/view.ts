@@ -3,7 +3,7 @@
  * and durable logs, as lists of entry identifiers from index 1, and its commit index.
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
-import type { MemberId } from '../../../../src/model/ids.js';
+import type { MemberId } from '../../../../src/model/id-types.js';
 import type { Configuration, LogBatch } from '../../../../src/model/raft-log.js';
 import type { Role } from '../../../../src/raft/raft.js';
 import { toPlainEntries } from '../entries.js';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { HealthStateTracker } from '../../../../src/cli/check/runner.js';
+import { HealthStateTracker } from '../../../../src/cli/check/health-check-runner.js';
 
 function runChecks(results: string, thresholds = { rise: 2, fall: 3 }): string[] {
   const tracker = new HealthStateTracker(thresholds);

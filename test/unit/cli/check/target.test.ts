@@ -3,7 +3,7 @@
  * instance.
  */
 import { expect, it } from 'vitest';
-import { parseCheckPlan } from '../../../../src/cli/parse.js';
+import { parseCheckPlan } from '../../../../src/cli/option-parsers.js';
 
 const WEB = { address: '10.0.0.5', port: 8080, protocol: 'http' };
 

@@ -15,7 +15,7 @@ import {
   describeEvent,
   mergeEvents,
 } from '../../../../src/format/cluster-events.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { NOW } from '../why/departures.js';
 
 const BULK_LOSS: BulkChangeEvent = {

@@ -7,8 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { CONFIG_BYTES_MAX } from '../../../../src/cli/limits.js';
-import { parseSettingsFile, readSettingsFile } from '../../../../src/cli/member/config/file.js';
-import { readSettings, type ServeFlags } from '../../../../src/cli/member/config/sources.js';
+import { readSettings, type ServeFlags } from '../../../../src/cli/member/config/merge-sources.js';
+import {
+  parseSettingsFile,
+  readSettingsFile,
+} from '../../../../src/cli/member/config/yaml-file.js';
 import { validateDataDir } from '../../../../src/cli/member/start-failure.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';

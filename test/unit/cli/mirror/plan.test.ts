@@ -3,7 +3,10 @@
  * registers directly, and otherwise as the copy made by one mirror.
  */
 import { expect, test } from 'vitest';
-import { InstanceCopier, planReconciliation } from '../../../../src/cli/commands/mirror/plan.js';
+import {
+  InstanceCopier,
+  planReconciliation,
+} from '../../../../src/cli/commands/mirror/reconcile-plan.js';
 import { instancePath } from '../../../../src/codec/instance.js';
 import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
 import { mentioning } from '../../../support/errors.js';

@@ -5,7 +5,7 @@ import {
   getAddressFlag,
   type IdHolder,
 } from '../../../../src/cli/commands/register/dry-run.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { instance } from '../../../support/instance.js';
 
 const SPEC = instance({ id: 'blue', address: '10.0.0.1', port: 80 });
@@ -18,9 +18,12 @@ it.each([
   [undefined, '--address'],
   ['8080', '--address'],
   ['outside.example:8080', '--advertise'],
-])("`register --dry-run` names the flag that supplied the instance's address when --advertise is %s", (advertise, flag) => {
-  expect(getAddressFlag({ options: { advertise } })).toBe(flag);
-});
+])(
+  "`register --dry-run` names the flag that supplied the instance's address when --advertise is %s",
+  (advertise, flag) => {
+    expect(getAddressFlag({ options: { advertise } })).toBe(flag);
+  },
+);
 
 describe('dry run of a registration', () => {
   it('a dry run reports a new registration when the instance ID is free', () => {

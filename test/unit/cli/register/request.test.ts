@@ -5,7 +5,7 @@ import {
   FIELD_OPTIONS,
   type RegisterFlags,
   toRegisterArgs,
-} from '../../../../src/cli/commands/register/request.js';
+} from '../../../../src/cli/commands/register/arguments.js';
 import type { RegistrationFields } from '../../../../src/model/instance.js';
 
 test('every instance field, including the base path, can be set with a flag of `rollcall register`', () => {

@@ -3,7 +3,7 @@
  * even across a member restart, and unknown values are shown as unknown.
  */
 import { expect, test } from 'vitest';
-import { renderStatus, type StatusSnapshot } from '../../../../src/cli/status/live.js';
+import { renderStatus, type StatusSnapshot } from '../../../../src/cli/status/live-view.js';
 import type { MemberStatusView } from '../../../../src/client/index.js';
 import type { MemberView } from '../../../../src/format/member-health.js';
 import { NOW } from '../why/departures.js';

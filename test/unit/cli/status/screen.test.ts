@@ -1,7 +1,7 @@
 /** Checks that `rollcall status --watch` restores the terminal however it is stopped. */
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import { Screen } from '../../../../src/cli/status/live.js';
+import { Screen } from '../../../../src/cli/status/live-view.js';
 
 const SHOW_CURSOR_SEQUENCE = '\x1b[?25h';
 

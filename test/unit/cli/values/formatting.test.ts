@@ -9,7 +9,7 @@ import {
   formatForTerminal,
   readPayload,
   toPayloadJson,
-} from '../../../../src/cli/values/payload.js';
+} from '../../../../src/cli/values/node-data.js';
 import {
   count,
   describeAgo,

@@ -14,8 +14,8 @@ import {
   parseSessionId,
   parseSizeOption,
   parseVersion,
-} from '../../../../src/cli/parse.js';
-import { describeSession } from '../../../../src/format/names.js';
+} from '../../../../src/cli/option-parsers.js';
+import { describeSession } from '../../../../src/format/addresses-and-ids.js';
 
 describe('SERVICE/ID', () => {
   it('parses SERVICE/ID into a service name and an instance ID', () => {

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/cli/watch/hooks.js';
 import type { Instance, InstanceEvent, InstanceList } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/model/errors.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { errorWith } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 import {

@@ -11,7 +11,7 @@ import {
   toNotification,
 } from '../../../../src/cli/watch/hooks.js';
 import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { instance } from '../../../support/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });

@@ -10,8 +10,8 @@ import {
   type InstanceDetails,
 } from '../../../../src/cli/commands/why.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
-import { getDepartureHint } from '../../../../src/format/reasons.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { getDepartureHint } from '../../../../src/format/deregistration-reasons.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { instance } from '../../../support/instance.js';
 import { departure, NOW, override } from './departures.js';
 

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import {
   chooseAddress,
   type NetworkTopology,
-} from '../../../../src/client/registration/address/detect.js';
+} from '../../../../src/client/registration/address/address-detector.js';
 import { mentioning } from '../../../support/errors.js';
 
 const EMPTY_NETWORK: NetworkTopology = { routes: [], remoteMembers: [], localAddresses: [] };

@@ -4,11 +4,11 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import {
   createRendezvous,
   createRingHash,
 } from '../../../../src/client/balancers/consistent-hash.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
 import {
   equalWeightPicks,
   getKeyOwners,

@@ -5,8 +5,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { BalancerName } from '../../../../src/client/api/balancing.js';
-import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
 import { POLICY_NAMES } from '../../../../src/model/settings.js';
 import {
   countPicks,

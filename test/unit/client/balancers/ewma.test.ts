@@ -3,7 +3,7 @@
  * samples.
  */
 import { describe, expect, test } from 'vitest';
-import { PeakEwma } from '../../../../src/client/balancers/loads.js';
+import { PeakEwma } from '../../../../src/client/balancers/load-tracker.js';
 
 function ewmaWithSamples(
   ...latencies: readonly (readonly [atMs: number, latencyMs: number])[]

@@ -3,8 +3,11 @@
  * is probed with one request, and no instance is starved.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2cEwma } from '../../../../src/client/balancers/p2c.js';
+import type {
+  Picker,
+  WeightedEndpoint,
+} from '../../../../src/client/balancers/policy-interfaces.js';
 import {
   countPicks,
   equalWeightPicks,

@@ -3,8 +3,11 @@
  * instances.
  */
 import { describe, expect, test } from 'vitest';
-import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2c } from '../../../../src/client/balancers/p2c.js';
+import type {
+  Picker,
+  WeightedEndpoint,
+} from '../../../../src/client/balancers/policy-interfaces.js';
 import {
   countPicks,
   equalWeightPicks,

@@ -3,12 +3,12 @@
  * updates.
  */
 import { describe, expect, test } from 'vitest';
-import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import {
   findRingPosition,
   type Ring,
   RingBuilder,
 } from '../../../../src/client/balancers/consistent-hash.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
 import { equalWeightPicks, PickLists, weightedPicks } from './support.js';
 
 function buildRing(picks: readonly WeightedEndpoint[]): Ring {

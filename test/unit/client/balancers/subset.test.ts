@@ -9,7 +9,7 @@ import {
   type SelectionConfig,
   selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
-import { LoadTracker } from '../../../../src/client/balancers/loads.js';
+import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import { selectSubset } from '../../../../src/client/balancers/subset.js';
 import { hash32 } from '../../../../src/lib/murmur3.js';
 import type { Instance } from '../../../../src/model/instance.js';

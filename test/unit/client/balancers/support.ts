@@ -1,11 +1,12 @@
 /** Helpers for balancer tests: pick lists, seeded randomness and pick statistics. */
+
+import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import type {
   Picker,
   PickRequest,
   PolicyOptions,
   WeightedEndpoint,
-} from '../../../../src/client/balancers/balancer.js';
-import { LoadTracker } from '../../../../src/client/balancers/loads.js';
+} from '../../../../src/client/balancers/policy-interfaces.js';
 import type { Random } from '../../../../src/lib/environment.js';
 import { instance } from '../../../support/instance.js';
 

@@ -11,9 +11,9 @@ import {
   type HealthChange,
   type HealthConfig,
   HealthTracker,
-} from '../../../../src/client/health/health.js';
+} from '../../../../src/client/health/health-tracker.js';
 import type { Random } from '../../../../src/lib/environment.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 

@@ -4,7 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type InstanceRecord, InstanceRecords } from '../../../../src/client/health/health.js';
+import {
+  type InstanceRecord,
+  InstanceRecords,
+} from '../../../../src/client/health/health-tracker.js';
 import { diffInstanceLists } from '../../../../src/client/health/instance-diff.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';

@@ -1,7 +1,7 @@
 /** Tests slow start: which instances count as new, and how their weight ramps up. */
 import { describe, expect, test } from 'vitest';
-import type { HealthTracker } from '../../../../src/client/health/health.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import type { HealthTracker } from '../../../../src/client/health/health-tracker.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 import { createHealthTracker, makeInstances, makeReplacement } from './fixtures.js';

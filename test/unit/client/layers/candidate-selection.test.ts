@@ -9,7 +9,7 @@ import {
   type SelectionConfig,
   selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
-import { LoadTracker } from '../../../../src/client/balancers/loads.js';
+import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 

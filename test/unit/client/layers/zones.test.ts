@@ -4,12 +4,12 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import {
   type Candidate,
   selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
-import { LoadTracker } from '../../../../src/client/balancers/loads.js';
+import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
 import { instance } from '../../../support/instance.js';
 
 interface InstanceSetup {

@@ -7,7 +7,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
-import type { Delivery, Sink } from '../../../../src/server/service.js';
+import type { Delivery, Sink } from '../../../../src/server/member-api.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';
 import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
 import {

@@ -1,7 +1,10 @@
 /** Eureka clients compute `apps__hashcode` themselves and refetch everything on a mismatch. */
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { encodeApplications, type Format } from '../../../../src/protocols/eureka/applications.js';
+import {
+  encodeApplications,
+  type Format,
+} from '../../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../../support/instance.js';
 
 /**

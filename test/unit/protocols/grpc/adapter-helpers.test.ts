@@ -2,22 +2,22 @@ import { readFileSync } from 'node:fs';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { toInstanceSpec } from '../../../../src/api/registration.js';
-import { hashSecret } from '../../../../src/api/sessions.js';
+import { hashSecret } from '../../../../src/api/session-operations.js';
 import type { RegisterRequest } from '../../../../src/gen/index.js';
 import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
 import type { EventBatch } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
+import { GRPC_STATUS_BY_CODE, toCallStatus } from '../../../../src/protocols/grpc/error-status.js';
 import { StreamFrames } from '../../../../src/protocols/grpc/fast-encoders.js';
 import { getPeerAddress } from '../../../../src/protocols/grpc/principal.js';
-import { GRPC_STATUS_BY_CODE, toCallStatus } from '../../../../src/protocols/grpc/status.js';
 import { StreamWriter } from '../../../../src/protocols/grpc/stream-writer.js';
 import {
   encodeEventBatch,
   encodeWatchSnapshot,
 } from '../../../../src/protocols/grpc/watch-encoder.js';
-import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/convert.js';
-import { codec, ERROR_TRAILER } from '../../../../src/rpc/definitions.js';
+import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/proto-conversions.js';
+import { codec, ERROR_TRAILER } from '../../../../src/rpc/service-definitions.js';
 import { decodeWithDefaults } from './decode-with-defaults.js';
 
 const revision = asRevision(300);

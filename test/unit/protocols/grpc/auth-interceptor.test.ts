@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { expect, test, vi } from 'vitest';
-import { formatToken } from '../../../../src/codec/token.js';
+import { formatToken } from '../../../../src/codec/api-token.js';
+import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { withAuthentication } from '../../../../src/protocols/grpc/auth-interceptor.js';
-import type { GrpcContext } from '../../../../src/protocols/grpc/context.js';
 import {
   TokenAuthenticator,
   type TokenAuthenticatorOptions,

@@ -3,7 +3,7 @@
  * default.
  */
 import type { Messages } from '../../../../src/gen/index.js';
-import { codec, schema } from '../../../../src/rpc/definitions.js';
+import { codec, schema } from '../../../../src/rpc/service-definitions.js';
 
 export function decodeWithDefaults(name: keyof Messages, bytes: Buffer): object {
   const type = schema().root.lookupType(`rollcall.v1.${name}`);

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../../src/gen/index.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../../src/model/ids.js';
+import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
 import type { NodeStat, Override } from '../../../../src/model/node.js';
 import {
   encodeMessage,
@@ -13,6 +13,7 @@ import {
   writeSetResponse,
   writeWatchEvents,
 } from '../../../../src/protocols/grpc/fast-encoders.js';
+import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import {
   EVENT_TYPES,
   fromStatMessage,
@@ -20,10 +21,9 @@ import {
   toEventsMessage,
   toNodeMessage,
   toStatMessage,
-} from '../../../../src/rpc/convert.js';
-import { codec } from '../../../../src/rpc/definitions.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
-import { MessageWriter } from '../../../../src/rpc/message-writer.js';
+} from '../../../../src/rpc/proto-conversions.js';
+import { MessageWriter } from '../../../../src/rpc/protobuf-writer.js';
+import { codec } from '../../../../src/rpc/service-definitions.js';
 import { decodeWithDefaults } from './decode-with-defaults.js';
 
 const uint53Arbitrary = fc.oneof(

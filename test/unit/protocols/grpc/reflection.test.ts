@@ -4,7 +4,7 @@ import {
   buildResponse,
   type ReflectionRequest,
 } from '../../../../src/protocols/grpc/reflection.js';
-import { services } from '../../../../src/rpc/definitions.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
 
 const EMPTY_REQUEST: ReflectionRequest = {
   host: '',

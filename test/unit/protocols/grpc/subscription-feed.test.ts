@@ -8,10 +8,10 @@ import { describe, expect, it } from 'vitest';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
 import type { EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/ids.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import { fromStatMessage } from '../../../../src/rpc/convert.js';
-import type { Delivery } from '../../../../src/server/service.js';
+import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
+import type { Delivery } from '../../../../src/server/member-api.js';
 import { FeedReader } from '../../../support/feed-reader.js';
 import { spec } from '../../../support/instance.js';
 

@@ -5,21 +5,21 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
-import { parseSplit, toSplitFields } from '../../../../src/catalog/split.js';
+import { parseSplit, toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import {
   decodeInstance,
   markAsSuspect,
   SERVICES_ROOT,
   servicePath,
 } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/settings.js';
+import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import type { EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../../src/model/ids.js';
+import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import { CuratorEnabledFlag } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
-import { fromStatMessage } from '../../../../src/rpc/convert.js';
-import type { Delivery, Request, Service, Sink } from '../../../../src/server/service.js';
+import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
+import type { Delivery, Request, Service, Sink } from '../../../../src/server/member-api.js';
 import { instanceNode } from '../../../support/instance.js';
 
 const WEB = servicePath('web');

@@ -3,7 +3,7 @@
  * with the leader.
  */
 import { expect, it } from 'vitest';
-import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/context.js';
+import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/adapter-context.js';
 
 function setUp() {
   let hasLeader = false;

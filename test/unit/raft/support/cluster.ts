@@ -7,7 +7,7 @@
 import type { Random } from '../../../../src/lib/environment.js';
 import type { Configuration } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeMessage } from '../../../../src/raft/describe.js';
+import { describeMessage } from '../../../../src/raft/debug-format.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.js';
 import {
   createConfiguration,

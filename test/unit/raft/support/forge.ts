@@ -2,7 +2,13 @@
  * Builds Raft messages from text, to imitate a delayed, faulty or malicious peer. Example: `a→b
  * append term=3 prev=1@1 commit=1 2@3:x,y`.
  */
-import { asIndex, asMemberId, asTerm, type Index, type Term } from '../../../../src/model/ids.js';
+import {
+  asIndex,
+  asMemberId,
+  asTerm,
+  type Index,
+  type Term,
+} from '../../../../src/model/id-types.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { createConfiguration, createLogBatch } from '../../../support/raft/entries.js';
 

@@ -4,7 +4,7 @@
  * entries.
  */
 
-import { asIndex, asTerm, type MemberId } from '../../../../src/model/ids.js';
+import { asIndex, asTerm, type MemberId } from '../../../../src/model/id-types.js';
 import type {
   Configuration,
   HardState,
@@ -12,7 +12,7 @@ import type {
   SnapshotMeta,
 } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeLogBatch } from '../../../../src/raft/describe.js';
+import { describeLogBatch } from '../../../../src/raft/debug-format.js';
 import {
   Raft,
   type RaftOptions,

@@ -9,7 +9,7 @@ import {
   describeConfiguration,
   describeLogBatch,
   describeMessage,
-} from '../../../../src/raft/describe.js';
+} from '../../../../src/raft/debug-format.js';
 import type { RaftHealth, RaftLimits } from '../../../../src/raft/raft.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../../support/raft/entries.js';
 import { Cluster } from './cluster.js';

@@ -3,10 +3,10 @@
  * their common attributes and does not hide other events.
  */
 import { expect, test } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import type { BulkChangeEvent, CommonAttribute } from '../../../../src/model/cluster-events.js';
-import { asTerm } from '../../../../src/model/ids.js';
+import { asTerm } from '../../../../src/model/id-types.js';
 import { DepartureIndex, RecentEvents } from '../../../../src/server/events/recent-events.js';
 import {
   BULK_CHANGE_EVENTS_MAX,

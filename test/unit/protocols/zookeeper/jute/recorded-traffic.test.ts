@@ -5,17 +5,17 @@
  * adapter.
  */
 import { describe, expect, it } from 'vitest';
-import { asRevision, asSessionId } from '../../../../../src/model/ids.js';
+import { asRevision, asSessionId } from '../../../../../src/model/id-types.js';
 import type { NodeStat } from '../../../../../src/model/node.js';
 import {
   EVENT_TYPES,
   type EventType,
 } from '../../../../../src/protocols/zookeeper/jute/opcodes.js';
-import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/replies.js';
+import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/reply-writer.js';
 import {
   decodeConnect,
   decodeRequest,
-} from '../../../../../src/protocols/zookeeper/jute/requests.js';
+} from '../../../../../src/protocols/zookeeper/jute/request-decoder.js';
 import {
   encodeConnectRequest,
   encodeRequest,

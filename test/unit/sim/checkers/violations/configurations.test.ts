@@ -3,7 +3,7 @@
  * log.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../../../src/model/ids.js';
+import { asIndex, asMemberId, asTerm } from '../../../../../src/model/id-types.js';
 import type { Configuration, LogBatch } from '../../../../../src/model/raft-log.js';
 import { createConfigurationBatch } from '../../../../../src/raft/log.js';
 import {

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { ANY_VERSION } from '../../../../../src/model/command.js';
-import { asRevision } from '../../../../../src/model/ids.js';
+import { asRevision } from '../../../../../src/model/id-types.js';
 import { sliceHistoryForEra } from '../../../../sim/checkers/eras.js';
 import type { GroundTruth, RecordedResult } from '../../../../sim/checkers/history.js';
 import { Recorder } from '../../../../sim/checkers/recorder.js';

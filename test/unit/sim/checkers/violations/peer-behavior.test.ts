@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';
 import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
-import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/model/ids.js';
+import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/model/id-types.js';
 import type { LogBatch } from '../../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../../src/raft/raft.js';

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
-import { asRevision, asTerm } from '../../../../../src/model/ids.js';
+import { asRevision, asTerm } from '../../../../../src/model/id-types.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';

@@ -9,7 +9,7 @@ import type {
   ExpireSession,
   UpdateSuspect,
 } from '../../../../../src/model/command.js';
-import { asTerm } from '../../../../../src/model/ids.js';
+import { asTerm } from '../../../../../src/model/id-types.js';
 import { CheckerFixture } from '../../../../sim/checkers/fixtures/checker-fixture.js';
 import { SuspectChecker } from '../../../../sim/checkers/inside/suspects.js';
 import {

@@ -1,0 +1,240 @@
+/**
+ * Contents of the catalog cache's materialized views: one service with its recent changes, or the
+ * whole catalog.
+ */
+
+import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import type { InstanceChange } from '../../catalog/instance-changes.js';
+import {
+  type NodeChange,
+  readSettingsView,
+  ServiceNodes,
+  ServiceView,
+} from '../../catalog/service-view.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
+import { SERVICES_ROOT } from '../../codec/instance.js';
+import { groupBy } from '../../lib/collections/group-by.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import type { Instance } from '../../model/instance.js';
+import type { TreeNode } from '../../model/node.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
+import type { Split } from '../../model/split.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
+import type { DecodedSnapshot, MaterializedView } from './materializer.js';
+
+/** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */
+interface ChangeRange {
+  readonly after: number;
+  readonly until: number;
+  readonly changes: readonly InstanceChange[];
+}
+
+export class ServiceCacheEntry implements MaterializedView<ServiceState> {
+  readonly depth = 1;
+  readonly #nodes: ServiceNodes;
+  readonly #clusterEpoch: string;
+  #instances: readonly Instance[] = [];
+  readonly #changes = new Fifo<InstanceChange>();
+  /** All changes after this revision are retained. */
+  #retainedFrom = 0;
+  /**
+   * Revision of the last instance change that is no longer in the retained change list. A client
+   * that has seen this revision can still be updated incrementally.
+   */
+  #lastChangeBeforeRetained = 0;
+  /** The state that all readers share until the next change. */
+  #cachedState: ServiceState | undefined;
+  #cachedRange: ChangeRange | undefined;
+  #changeRevision = 1;
+
+  constructor(service: string, clusterEpoch: string) {
+    this.#nodes = new ServiceNodes(service);
+    this.#clusterEpoch = clusterEpoch;
+  }
+
+  get path(): string {
+    return this.#nodes.path;
+  }
+
+  get size(): number {
+    return this.#nodes.view.instances.length;
+  }
+
+  get changed(): number {
+    return this.#changeRevision;
+  }
+
+  getState(): ServiceState {
+    const { settings, view } = this.#nodes;
+    const { revision } = view;
+    const instances = this.#instances;
+    const lastChangeRevision = this.#changeRevision;
+    if (
+      this.#cachedState?.revision === revision &&
+      this.#cachedState.lastChangeRevision === lastChangeRevision
+    )
+      return this.#cachedState;
+    const getChangesSince = (after: number) => this.#changesSince(after, lastChangeRevision);
+    this.#cachedState = {
+      instances,
+      settings,
+      revision,
+      lastChangeRevision,
+      clusterEpoch: this.#clusterEpoch,
+      since: getChangesSince,
+    };
+    return this.#cachedState;
+  }
+
+  confirm(revision: number): void {
+    this.#nodes.view.confirm(revision);
+  }
+
+  replace({ service, revision, childrenRevision, instances }: DecodedSnapshot): void {
+    this.#nodes.replaceWith({ instances, service, revision });
+    this.#instances = this.#nodes.view.instances;
+    this.#cachedState = undefined;
+    this.#cachedRange = undefined;
+    this.#changeRevision = this.#nodes.view.instances.reduce(
+      (maxRevision, instance) => Math.max(maxRevision, instance.revision),
+      Math.max(childrenRevision, service?.stat.modifyRevision ?? 1, 1),
+    );
+    this.#changes.clear();
+    this.#retainedFrom = revision;
+    this.#lastChangeBeforeRetained = this.#changeRevision;
+  }
+
+  apply(changes: readonly NodeChange[], revision: number): boolean {
+    const { settings } = this.#nodes;
+    const instanceChanges = this.#nodes.apply(changes, revision);
+    if (instanceChanges.length === 0 && settings === this.#nodes.settings) return false;
+    this.#changeRevision = revision;
+    const { instances } = this.#nodes.view;
+    // Settings can affect routing, so copy the list to invalidate results that are memoized by its
+    // identity.
+    this.#instances = settings === this.#nodes.settings ? instances : [...instances];
+    for (const change of instanceChanges) this.#retainChange(change);
+    return true;
+  }
+
+  #retainChange(change: InstanceChange): void {
+    this.#changes.push(change);
+    if (this.#changes.length <= CATALOG_CACHE_CHANGES_MAX) return;
+    this.#retainedFrom = this.#changes.shift()!.revision;
+    this.#lastChangeBeforeRetained = this.#retainedFrom;
+  }
+
+  #changesSince(after: number, until: number): readonly InstanceChange[] | undefined {
+    const isRetained = after >= this.#retainedFrom || after === this.#lastChangeBeforeRetained;
+    if (!isRetained || after > until) return undefined;
+    // Cache the last range, because all watchers ask for the same one.
+    if (this.#cachedRange?.after === after && this.#cachedRange.until === until)
+      return this.#cachedRange.changes;
+    const isInRange = ({ revision }: InstanceChange) => revision > after && revision <= until;
+    this.#cachedRange = { after, until, changes: [...this.#changes].filter(isInRange) };
+    return this.#cachedRange.changes;
+  }
+}
+
+export class CatalogCacheEntry implements MaterializedView<CatalogState> {
+  readonly path = SERVICES_ROOT;
+  readonly depth = 2;
+  readonly #clusterEpoch: string;
+  readonly #services = new Map<string, ServiceView>();
+  readonly #splits = new Map<string, Split>();
+  /** The state that all readers share until the next change. */
+  #cachedState: CatalogState | undefined;
+  #revision = 0;
+  #changeRevision = 1;
+
+  constructor(clusterEpoch: string) {
+    this.#clusterEpoch = clusterEpoch;
+  }
+
+  get size(): number {
+    let size = 0;
+    for (const { instances } of this.#services.values()) size += instances.length;
+    return size;
+  }
+
+  get changed(): number {
+    return this.#changeRevision;
+  }
+
+  getState(): CatalogState {
+    const [revision, changeRevision] = [this.#revision, this.#changeRevision];
+    if (this.#cachedState?.revision === revision) return this.#cachedState;
+    const services =
+      this.#cachedState?.lastChangeRevision === changeRevision
+        ? this.#cachedState.services
+        : this.#sortedServices();
+    const splits = new Map(this.#splits);
+    this.#cachedState = {
+      services,
+      splits,
+      revision,
+      lastChangeRevision: changeRevision,
+      clusterEpoch: this.#clusterEpoch,
+    };
+    return this.#cachedState;
+  }
+
+  confirm(revision: number): void {
+    this.#revision = Math.max(this.#revision, revision);
+  }
+
+  replace({ revision, instances, services, childrenRevision }: DecodedSnapshot): void {
+    this.#services.clear();
+    this.#splits.clear();
+    for (const service of services) this.#updateSplit(service.path, service);
+    for (const [service, serviceInstances] of groupBy(instances, (instance) => instance.service))
+      this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
+    this.#cachedState = undefined;
+    this.#revision = revision;
+    // Derive the last-change revision from the data, so that it is equal on all members. Otherwise
+    // a blocking query that alternates between members would never block.
+    this.#changeRevision = instances.reduce(
+      (maxRevision, instance) => Math.max(maxRevision, instance.revision),
+      Math.max(childrenRevision, 1),
+    );
+  }
+
+  apply(changes: readonly NodeChange[], revision: number): boolean {
+    if (revision <= this.#revision) return false;
+    this.#revision = revision;
+    const instanceNodeChanges = changes.filter(
+      ({ path }) => parentPath(parentPath(path) ?? '') === this.path,
+    );
+    const serviceNodeChanges = changes.filter(({ path }) => parentPath(path) === this.path);
+    for (const { type, path, node } of serviceNodeChanges)
+      this.#updateSplit(path, type === 'deleted' ? undefined : node);
+    let hasChanged = serviceNodeChanges.length > 0;
+    for (const [service, serviceChanges] of groupBy(instanceNodeChanges, ({ path }) =>
+      lastPathSegment(parentPath(path)!),
+    )) {
+      const view = this.#getOrCreateView(service);
+      if (view.apply(serviceChanges, revision).length > 0) hasChanged = true;
+      if (view.instances.length === 0) this.#services.delete(service);
+    }
+    if (hasChanged) this.#changeRevision = revision;
+    return hasChanged;
+  }
+
+  #sortedServices(): CatalogState['services'] {
+    const names = [...this.#services.keys()].sort();
+    return new Map(names.map((name) => [name, this.#services.get(name)!.instances]));
+  }
+
+  /** Updates the service's traffic split from the settings in its node. */
+  #updateSplit(path: string, service: TreeNode | undefined): void {
+    const split = parseSplit(readSettingsView(service));
+    if (split === undefined) this.#splits.delete(lastPathSegment(path));
+    else this.#splits.set(lastPathSegment(path), split);
+  }
+
+  #getOrCreateView(service: string): ServiceView {
+    const view = this.#services.get(service) ?? new ServiceView();
+    this.#services.set(service, view);
+    return view;
+  }
+}

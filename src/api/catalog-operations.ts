@@ -1,0 +1,318 @@
+/**
+ * API operations on the service catalog: reading and registering instances, service settings,
+ * operator overrides (drains and blocks), timed-out instances and deregistration history.
+ */
+
+import { decodeInstances } from '../catalog/instance-filter.js';
+import { validateBody } from '../codec/command.js';
+import { buildInstance } from '../codec/instance.js';
+import { encodeSettings, validateSettings } from '../codec/service-settings.js';
+import { toValidationError } from '../codec/validation-error.js';
+import type * as wire from '../gen/index.js';
+import { ANY_VERSION, type SetSettings } from '../model/command.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
+import { asRevision } from '../model/id-types.js';
+import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../model/instance.js';
+import type { CreationOrder } from '../model/node.js';
+import { validateName } from '../model/path.js';
+import type { ServiceSettings } from '../model/settings.js';
+import {
+  fromStateEnum,
+  toInstanceMessage,
+  toSettingsMessage,
+  toStateEnum,
+} from '../rpc/proto-conversions.js';
+import type { Service } from '../server/member-api.js';
+import {
+  createMemberNameLookup,
+  expectOutcome,
+  type Operation,
+  type OperationsOf,
+  readOperation,
+  revisionResponse,
+  toRejectionError,
+  toWriteRequest,
+  writeOperation,
+} from './operation.js';
+import {
+  parseUpdateRequest,
+  toDeregisterCommand,
+  toInstanceSpec,
+  toRegisterCommand,
+} from './registration.js';
+import { toStatResponse } from './tree-operations.js';
+
+const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
+  toRequest: (message, header, caller) => {
+    const spec = toInstanceSpec(message, caller);
+    if (spec instanceof RollcallError) return spec;
+    const { static: isStatic, takeover } = message;
+    const request = toWriteRequest(toRegisterCommand(spec, { isStatic, takeover }), header);
+    return request instanceof RollcallError ? request : { ...request, responseContext: spec };
+  },
+  toResponse: (delivery, spec: InstanceSpec) => {
+    const registerOutcome = expectOutcome(delivery, 'registered');
+    const instance = toInstanceMessage(buildInstance(spec, registerOutcome));
+    return { instance, revision: delivery.revision, tookOver: registerOutcome.tookOver };
+  },
+};
+
+const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = {
+  toRequest: (message, header, caller) => {
+    const request = toWriteRequest(parseUpdateRequest(message, caller), header);
+    return request instanceof RollcallError
+      ? request
+      : { ...request, responseContext: message.instance };
+  },
+  toResponse: (delivery, registration: wire.RegisterRequest, { readers }) => {
+    return { ...toStatResponse(delivery), drainWaitMs: getDrainWaitMs(registration, readers) };
+  },
+};
+
+/**
+ * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
+ * draining.
+ */
+export function getDrainWaitMs(
+  { service, state }: { readonly service: string; readonly state: number },
+  readers: Service['readers'],
+): number {
+  return state === toStateEnum('DRAINING') ? readers.waitMs(service) : 0;
+}
+
+/**
+ * Returns the instance counts with an added `missing` field: how many more instances must be UP to
+ * reach the expected number.
+ */
+export function withMissingCount<C extends { readonly up: number }>(counts: C, expected: number) {
+  return { ...counts, missing: Math.max(0, expected - counts.up) };
+}
+
+/** The registration operations that are available only within a session. */
+export const SESSION_REGISTRATION_OPERATIONS = { register, updateInstance };
+
+const STATIC_ONLY_MESSAGE =
+  'this call registers only static instances: for others use RegisterStream or a session stream';
+
+export const CATALOG_OPERATIONS: OperationsOf<
+  wire.Services['Catalog'],
+  'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
+> = {
+  /** The unary Register RPC. It has no session, so it accepts only static instances. */
+  Register: {
+    ...register,
+    toRequest: (message, header, caller) =>
+      message.static && message.session === 0
+        ? register.toRequest(message, header, caller)
+        : invalidArgument(STATIC_ONLY_MESSAGE),
+  },
+  PreviewRegister: readOperation(
+    'registration',
+    (message, caller) => {
+      const spec = toInstanceSpec(message, caller);
+      if (spec instanceof RollcallError) return spec;
+      const { static: isStatic, takeover } = message;
+      const body = toRegisterCommand(spec, { isStatic, takeover });
+      return validateBody(body) ?? { type: 'previewRegister', body, time: caller.registeredAt };
+    },
+    ({ preview }) => {
+      if (preview.type === 'refused') return toRejectionError(preview);
+      return { takesOver: preview.takesOver, override: preview.override };
+    },
+  ),
+  Deregister: writeOperation(toDeregisterCommand, revisionResponse),
+  Instances: readOperation(
+    'nodes',
+    ({ service, after: token, filter, limit, appliesSplits }) => {
+      const parsedFilter = parseInstanceFilter(filter);
+      if (parsedFilter instanceof RollcallError) return parsedFilter;
+      const pageCursor = decodePageToken(token);
+      if (pageCursor instanceof RollcallError) return pageCursor;
+      const routing = appliesSplits ? {} : { effective: { filter: parsedFilter } };
+      return (
+        validateServiceName(service) ?? {
+          type: 'instances',
+          service,
+          after: pageCursor,
+          limit,
+          ...routing,
+        }
+      );
+    },
+    ({ nodes = [], more, weights }, { filter }) => {
+      const instances = decodeInstances(
+        nodes,
+        parseInstanceFilter(filter) as InstanceFilter | undefined,
+      );
+      const lastNode = more ? nodes.at(-1) : undefined;
+      return {
+        instances: withWeights(instances, weights).map(toInstanceMessage),
+        nextAfter: lastNode ? encodePageToken(lastNode.stat) : '',
+      };
+    },
+    ({ after }) => (decodePageToken(after) as CreationOrder | undefined)?.createRevision ?? 0,
+  ),
+  Services: readOperation(
+    'services',
+    ({ after, limit }) => ({ type: 'services', after, limit }),
+    ({ services, more }) => ({
+      services: services.map(({ name: service, instances, expected, counts, health }) => {
+        return { service, instances, expected, ...withMissingCount(counts, expected), ...health };
+      }),
+      nextAfter: more ? (services.at(-1)?.name ?? '') : '',
+    }),
+  ),
+  GetService: readOperation(
+    'service',
+    ({ service }) => validateServiceName(service) ?? { type: 'service', service },
+    ({ service }) => {
+      const {
+        settings,
+        version,
+        settingsRevision: revision,
+        counts: _,
+        health: __,
+        ...view
+      } = service;
+      return { ...view, settings: toSettingsMessage(settings, { version, revision }) };
+    },
+  ),
+  SetService: {
+    toRequest: (message, header) => {
+      const request = toWriteRequest(toSetSettingsCommand(message), header);
+      if (request instanceof RollcallError) return request;
+      return { ...request, responseContext: parseSettings(message.settings) };
+    },
+    toResponse: (delivery, settings: ServiceSettings) => {
+      const { revision } = delivery;
+      const { version } = expectOutcome(delivery, 'set').stat;
+      return { settings: toSettingsMessage(settings, { version, revision }), revision };
+    },
+  },
+  SetOverride: writeOperation(({ service, id, action, actor, reason, until }) => {
+    if (action !== 'drain' && action !== 'deregister')
+      return invalidArgument(`action must be drain or deregister, not "${action}"`);
+    return { kind: 'setOverride', service, id, action, actor, reason, until };
+  }, revisionResponse),
+  DeleteOverride: writeOperation(({ service, id, actor, reason }) => {
+    return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };
+  }, revisionResponse),
+  Suspects: readOperation(
+    'suspects',
+    ({ service, after, limit }) =>
+      validateServiceName(service) ?? { type: 'suspects', service, after, limit },
+    ({ suspects, more }) => ({
+      suspects: suspects.map((suspect) => ({
+        ...suspect,
+        instance: toInstanceMessage(suspect.instance),
+      })),
+      nextAfter: more ? suspects.at(-1)!.instance.id : '',
+    }),
+  ),
+  DropSuspects: writeOperation(
+    ({ service, actor, reason }) => ({ kind: 'dropSuspects', service, actor, reason }),
+    (delivery) => {
+      const { nodes } = expectOutcome(delivery, 'removed');
+      return { revision: delivery.revision, instances: nodes };
+    },
+  ),
+  Overrides: readOperation(
+    'overrides',
+    ({ service, after, limit }) => {
+      const validationError = service === '' ? undefined : validateServiceName(service);
+      return validationError ?? { type: 'overrides', service, after, limit };
+    },
+    ({ overrides, more }) => {
+      const lastOverride = more ? overrides.at(-1) : undefined;
+      return {
+        overrides,
+        nextAfter: lastOverride ? `${lastOverride.service}/${lastOverride.id}` : '',
+      };
+    },
+  ),
+  Departures: readOperation(
+    'departures',
+    ({ service, id }) => {
+      const validationError =
+        validateServiceName(service) ?? (id === '' ? undefined : validateNameField('id', id));
+      return validationError ?? { type: 'departures', service, id };
+    },
+    ({ departures }, _, service) => {
+      const getMemberName = createMemberNameLookup(service);
+      const messages = departures.map(({ timeoutMs, member, ...rest }) => {
+        return { ...rest, sessionTimeoutMs: timeoutMs, member: getMemberName(member) };
+      });
+      return { departures: messages };
+    },
+  ),
+};
+
+/**
+ * Applies effective load balancing weights to the instances, dropping those that have no entry in
+ * `weights`. Returns the list unchanged if `weights` is undefined.
+ */
+function withWeights(
+  instances: readonly Instance[],
+  weights: ReadonlyMap<string, number> | undefined,
+): readonly Instance[] {
+  if (weights === undefined) return instances;
+  return instances.flatMap((instance) => {
+    const weight = weights.get(instance.id);
+    return weight === undefined ? [] : { ...instance, weight };
+  });
+}
+
+/** Parses an instance filter. Returns undefined if it filters nothing. */
+export function parseInstanceFilter(
+  message: wire.InstanceFilter | undefined,
+): InstanceFilter | RollcallError | undefined {
+  if (message === undefined) return undefined;
+  const states: InstanceState[] = [];
+  for (const stateValue of message.states) {
+    const state = fromStateEnum(stateValue);
+    if (state === undefined) return invalidArgument(`unknown state ${stateValue}`);
+    states.push(state);
+  }
+  const { tags, zone } = message;
+  const isEmpty = Object.keys(tags).length + states.length + zone.length === 0;
+  return isEmpty ? undefined : { tags, zone, states };
+}
+
+/** Encodes a page token as "createRevision.ordinal". Clients must treat it as opaque. */
+function encodePageToken({ createRevision, ordinal }: CreationOrder): string {
+  return `${createRevision}.${ordinal}`;
+}
+
+function decodePageToken(token: string): CreationOrder | undefined | RollcallError {
+  if (token === '') return undefined;
+  const [, revision, ordinal] = /^(\d{1,16})\.(\d{1,10})$/.exec(token) ?? [];
+  const createRevision = Number(revision);
+  if (!Number.isSafeInteger(createRevision))
+    return invalidArgument('after must be the next_after of a previous response');
+  return { createRevision: asRevision(createRevision), ordinal: Number(ordinal) };
+}
+
+function toSetSettingsCommand(message: wire.SetServiceRequest): SetSettings | RollcallError {
+  const { service, version = ANY_VERSION, actor, reason } = message;
+  const settings = parseSettings(message.settings);
+  const validationError = validateSettings(settings);
+  if (validationError !== undefined) return toValidationError(validationError);
+  const data = encodeSettings(settings);
+  return { kind: 'setSettings', service, data, version, actor, reason };
+}
+
+function parseSettings(message: wire.ServiceSettings | undefined): ServiceSettings {
+  const { policy = '', minimumHealthy = 0, fields = {} } = message ?? {};
+  return { policy, minimumHealthy, fields };
+}
+
+export function validateServiceName(service: string): RollcallError | undefined {
+  return validateNameField('service', service);
+}
+
+function validateNameField(field: string, name: string): RollcallError | undefined {
+  const validationError = validateName(name);
+  return validationError === undefined
+    ? undefined
+    : invalidArgument(`${field}: ${validationError}`);
+}

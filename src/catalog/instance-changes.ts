@@ -1,0 +1,51 @@
+/**
+ * Translates a change to an instance's node into the event that a service's subscriber sees: a
+ * join, a change, a leave, or none. All subscription code uses this one function, so that the
+ * events are consistent.
+ */
+import { LEAVE_REASONS } from '../codec/leave-reason.js';
+import type { Cause, EventType } from '../model/event.js';
+import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
+import { matchesFilter } from './instance-filter.js';
+
+export type InstanceChange = {
+  readonly revision: number;
+  readonly instance: Instance;
+} & (
+  | { readonly type: 'join' | 'change' }
+  | { readonly type: 'leave'; readonly reason: InstanceLeaveReason }
+);
+
+export interface NodeChange {
+  /** The event type of the node change. */
+  readonly type: EventType;
+  /** What caused the change, such as a client request or a session expiry. */
+  readonly cause: Cause;
+  readonly revision: number;
+  /**
+   * The instance as last sent to the subscriber. Undefined if it was never sent, or was sent as a
+   * leave.
+   */
+  readonly before: Instance | undefined;
+  /**
+   * The instance after the change. Undefined if the node was deleted or was overwritten with data
+   * that is not an instance.
+   */
+  readonly current: Instance | undefined;
+}
+
+export function classifyChange(
+  change: NodeChange,
+  filter: InstanceFilter | undefined,
+): InstanceChange | undefined {
+  const { revision, before, current } = change;
+  if (current !== undefined && matchesFilter(current, filter))
+    return { type: before === undefined ? 'join' : 'change', instance: current, revision };
+  if (before === undefined) return undefined;
+  return { type: 'leave', instance: current ?? before, revision, reason: getLeaveReason(change) };
+}
+
+function getLeaveReason({ type, cause, current }: NodeChange): InstanceLeaveReason {
+  if (type === 'deleted') return LEAVE_REASONS[cause];
+  return current === undefined ? 'deregistered' : 'filtered';
+}

@@ -1,0 +1,154 @@
+/**
+ * Named contexts, like those of kubectl: the endpoints, CA and credentials of a cluster, stored in
+ * a file that only its owner can read. There is no implicit current context, so a command never
+ * goes to a cluster that the user did not name.
+ */
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
+import { writeFileAtomic } from '../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
+import { type Command, type Flags, getExplicitEndpoints } from './command-helpers.js';
+import { type Exit, Failure, UsageError } from './errors.js';
+import { type Column, printRows, printText } from './output.js';
+
+/** The environment variables that a context sets. */
+const CONTEXT_VARIABLES = [
+  'ROLLCALL_ENDPOINTS',
+  'ROLLCALL_CA',
+  'ROLLCALL_CERT',
+  'ROLLCALL_KEY',
+  'ROLLCALL_TOKEN',
+  'ROLLCALL_TOKEN_FILE',
+  'ROLLCALL_INSECURE',
+  'ROLLCALL_NAMESPACE',
+] as const;
+
+type Context = Readonly<Partial<Record<(typeof CONTEXT_VARIABLES)[number], string>>>;
+type Contexts = Readonly<Record<string, Context>>;
+
+function contextFile(): string {
+  const { XDG_CONFIG_HOME: configHome = '' } = process.env;
+  return join(
+    configHome === '' ? join(homedir(), '.config') : configHome,
+    'rollcall',
+    'contexts.json',
+  );
+}
+
+/**
+ * Reads the contexts file. A missing file means no contexts; an unreadable or invalid one is an
+ * error.
+ */
+function readContexts(): Contexts {
+  const path = contextFile();
+  try {
+    const parsedJson: unknown = JSON.parse(readFileSync(path, 'utf8'));
+    if (typeof parsedJson === 'object' && parsedJson !== null) return parsedJson as Contexts;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
+  }
+  throw new Failure(`${path} is not a valid contexts file`, 'delete it and add the contexts again');
+}
+
+export async function writeContexts(contexts: Contexts): Promise<void> {
+  const path = contextFile();
+  await makeDirectory(dirname(path), PRIVATE_DIR_MODE);
+  const text = `${JSON.stringify(contexts, undefined, 2)}\n`;
+  await writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text));
+}
+
+/** Returns the connection settings of this invocation, as set by flags and the environment. */
+function contextFromEnvironment(): Context {
+  return Object.fromEntries(
+    CONTEXT_VARIABLES.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])),
+  );
+}
+
+/**
+ * Applies a context to `process.env`, where this process's clients read it. A variable for which
+ * `shouldKeep` returns true is left unchanged.
+ */
+export function useContext(name: string, shouldKeep: (variable: string) => boolean): void {
+  const contexts = readContexts();
+  const context = Object.hasOwn(contexts, name) ? contexts[name] : undefined;
+  if (context === undefined) throw createUnknownContextError(name, contexts);
+  for (const variable of CONTEXT_VARIABLES)
+    if (!shouldKeep(variable)) process.env[variable] = context[variable] ?? '';
+}
+
+function createUnknownContextError(name: string, contexts: Contexts): Exit {
+  const suggestion = formatDidYouMean(findSimilarNames(name, Object.keys(contexts)));
+  const hint = 'list contexts with `rollcall context list`, or add one with `rollcall context add`';
+  return new Failure(`unknown context ${name}${suggestion}`, hint);
+}
+
+/**
+ * Summarizes a context for display. It shows only whether credentials are set, never their values.
+ */
+const toContextRow = ([name, context]: [string, Context]) => {
+  const { ROLLCALL_ENDPOINTS: endpoints = '', ROLLCALL_CA, ROLLCALL_CERT } = context;
+  const { ROLLCALL_TOKEN, ROLLCALL_TOKEN_FILE, ROLLCALL_NAMESPACE: namespace = '' } = context;
+  const tls = (ROLLCALL_CA ?? ROLLCALL_CERT) !== undefined;
+  const token = (ROLLCALL_TOKEN ?? ROLLCALL_TOKEN_FILE) !== undefined;
+  return { name, endpoints, tls, token, namespace };
+};
+
+const COLUMNS: readonly Column<ReturnType<typeof toContextRow>>[] = [
+  { title: 'NAME', value: (row) => row.name },
+  { title: 'ENDPOINTS', value: (row) => row.endpoints },
+  { title: 'TLS', value: (row) => (row.tls ? 'yes' : 'no') },
+  { title: 'NAMESPACE', value: (row) => row.namespace },
+  { title: 'TOKEN', value: (row) => (row.token ? 'yes' : 'no') },
+];
+
+export function addContext(program: Command): void {
+  const group = program.child(
+    'context',
+    'manage named contexts: endpoints and credentials of clusters',
+  );
+  const addCommand: Command = group
+    .child('add', 'save the given endpoints and credentials as a context')
+    .argument('<name>', 'name to use with `rollcall --context <name>`')
+    .action((name: string) => saveContext(name, getExplicitEndpoints(addCommand)))
+    .examples([
+      [
+        'prod --endpoints r1:8655,r2:8655 --ca ca.crt --token-file token',
+        'then: rollcall --context prod status',
+      ],
+    ]);
+  group
+    .list('list contexts, without their secrets')
+    .output()
+    .action(({ output }: Flags) => {
+      const rows = Object.entries(readContexts()).map(toContextRow);
+      return printRows(rows, output, { row: (row) => row, columns: COLUMNS });
+    })
+    .examples([['', 'show their endpoints, and which have a token']]);
+  group
+    .child('remove', 'remove a context')
+    .argument('<name>', 'name of the context')
+    .action((name: string) => removeContext(name))
+    .examples([['prod', 'does not affect the cluster']]);
+  group.examples([
+    ['list', 'list the saved contexts'],
+    ['rollcall --context prod status', 'for one command'],
+    ['export ROLLCALL_CONTEXT=prod', 'for all commands in this shell'],
+  ]);
+}
+
+async function saveContext(name: string, endpoints: readonly string[] | undefined): Promise<void> {
+  if (endpoints === undefined)
+    throw new UsageError('missing endpoints', 'add --endpoints HOST:PORT,…');
+  const context = { ...contextFromEnvironment(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
+  await writeContexts({ ...readContexts(), [name]: context });
+  printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);
+}
+
+async function removeContext(name: string): Promise<void> {
+  const { [name]: removedContext, ...remainingContexts } = readContexts();
+  if (removedContext === undefined) throw createUnknownContextError(name, remainingContexts);
+  await writeContexts(remainingContexts);
+  printText(`context ${name} removed`);
+}

@@ -1,0 +1,82 @@
+/**
+ * Explains why a service's suspects (timed-out instances that may still be alive) do or do not
+ * receive traffic, using the same rule as the leader. All functions are pure.
+ */
+
+import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection.js';
+import { parseSplit } from '../catalog/traffic-split.js';
+import type { Instance, RememberedSuspect } from '../client/index.js';
+import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
+import { isHealthy } from '../model/instance.js';
+import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
+import type { ServiceSnapshot } from './service-settings.js';
+
+/**
+ * Returns the instance list that callers would see under `policy`, which decides which timed-out
+ * instances still receive traffic. Timed-out instances that the leader lists only temporarily are
+ * left out.
+ */
+export function getInstancesUnderPolicy(
+  snapshot: ServiceSnapshot,
+  policy: SuspectPolicy,
+): readonly Instance[] {
+  const ids = new Set(snapshot.suspects.map(({ instance }) => instance.id));
+  const nonSuspects = snapshot.instances.filter(({ id }) => !ids.has(id));
+  const suspects = snapshot.suspects.map(({ instance, timedOutAt }) => ({
+    ...instance,
+    timedOutAt,
+  }));
+  return [...nonSuspects, ...selectSuspects(nonSuspects, suspects, policy)];
+}
+
+/**
+ * Returns lines that explain a suspect (a timed-out instance): what timed out, why it does or does
+ * not receive traffic, and how long it is kept.
+ */
+export function describeSuspect(
+  suspect: RememberedSuspect,
+  snapshot: ServiceSnapshot,
+  now: number,
+): string[] {
+  const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
+  const timeout = `${describeAgo(timedOutAt, now)}, after ${describeDuration(timeoutMs)}`;
+  const recoveryCondition = source === 'probe' ? 'its probe passes' : 'it registers';
+  return [
+    `It is a suspect: its ${source} timed out ${timeout} without a response.`,
+    suspect.served
+      ? `It may be dead, but it is served, because ${explainServed(suspect, snapshot)}.`
+      : `It is not served, because ${explainNotServed(suspect, snapshot)}.`,
+    `It is retained ${describeUntil(expiresAt, now)}, unless ${recoveryCondition} again before then.`,
+  ];
+}
+
+function isSelected(
+  { instance }: RememberedSuspect,
+  snapshot: ServiceSnapshot,
+  policy: SuspectPolicy,
+) {
+  return getInstancesUnderPolicy(snapshot, policy).some(({ id }) => id === instance.id);
+}
+
+function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
+  const { service, settings, instances } = snapshot;
+  const { minimumHealthy } = settings;
+  const split = parseSplit(settings);
+  if (isSelected(suspect, snapshot, { split, minimumHealthy: 0 }))
+    return `${instances.some(isHealthy) ? 'its side of the split' : service} has no healthy instance`;
+  if (isSelected(suspect, snapshot, { split, minimumHealthy }))
+    return `fewer than ${minimumHealthy}% of the instances are healthy (--minimum-healthy)`;
+  const holdDuration = `for ${describeDuration(suspect.timeoutMs)} at most`;
+  return `other instances of ${service} may be timing out or recovering at the same time; this hold lasts ${holdDuration}`;
+}
+
+function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
+  const { state } = suspect.instance;
+  if (state !== 'UP') return `it is ${state}`;
+  const healthyCount = snapshot.instances.filter(isHealthy).length;
+  if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
+  if (isSelected(suspect, snapshot, { split: undefined, minimumHealthy: 0 }))
+    return 'the split gives its side no traffic';
+  const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
+  return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other`;
+}

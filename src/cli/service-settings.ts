@@ -1,0 +1,303 @@
+/**
+ * Reads and updates the settings of a service, including its traffic split. Updates use
+ * compare-and-set, because other clients may change the settings concurrently.
+ */
+import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { route } from '../catalog/routing.js';
+import { readSettingsView } from '../catalog/service-view.js';
+import {
+  getSide,
+  isNewVersion,
+  parseSplit,
+  type Side,
+  toSplitFields,
+} from '../catalog/traffic-split.js';
+import type {
+  Client,
+  Instance,
+  RememberedSuspect,
+  ServiceDetails,
+  ServiceSettingsView,
+} from '../client/index.js';
+import { ROLLOUT_FIELD_NAMES, SPLIT_FIELD_NAMES } from '../codec/balancing-fields.js';
+import { servicePath } from '../codec/instance.js';
+import { count } from '../format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
+import { isRollcallError } from '../model/errors.js';
+import { isHealthy } from '../model/instance.js';
+import type { Split } from '../model/split.js';
+import { Failure } from './errors.js';
+import { serviceNotFoundError } from './hints/not-found.js';
+
+export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | 'fields'>;
+
+/**
+ * Reads a service's settings from a single member. This avoids `admin.service`, which queries all
+ * members and is slow if one of them hangs.
+ */
+export async function readSettings(client: Client, service: string): Promise<ServiceSettingsView> {
+  return readSettingsView(await client.get(servicePath(service)));
+}
+
+/** Reads a service's settings, and fails the command if the service does not exist. */
+export async function requireSettings(
+  client: Client,
+  service: string,
+): Promise<ServiceSettingsView> {
+  const node = await client.get(servicePath(service));
+  if (node === undefined) throw await serviceNotFoundError(client, service);
+  return readSettingsView(node);
+}
+
+interface SettingsUpdate {
+  /**
+   * Computes the new settings. It is called again after a conflicting write. An error that it
+   * throws fails the command.
+   */
+  readonly change: (settings: Settings) => Settings;
+  readonly reason?: string | undefined;
+  /** If set, the update applies only when the settings are at this version. */
+  readonly version?: number | undefined;
+}
+
+/**
+ * Maximum number of compare-and-set attempts when other clients change the settings concurrently.
+ */
+const ATTEMPTS_MAX = 10;
+
+/**
+ * Updates a service's settings with a read-modify-write loop that retries on version conflicts.
+ * Skips the write if nothing changes.
+ */
+export async function changeSettings(
+  client: Client,
+  { service, settings }: Pick<ServiceDetails, 'service' | 'settings'>,
+  { change, reason, version: expectedVersion }: SettingsUpdate,
+): Promise<{ readonly before: ServiceSettingsView; readonly after: ServiceSettingsView }> {
+  let currentSettings = settings;
+  for (let attempt = 1; ; attempt++) {
+    const newSettings = copySettings(change(currentSettings));
+    const version = expectedVersion ?? currentSettings.version;
+    const isSame = isDeepStrictEqual(copySettings(currentSettings), newSettings);
+    if (isSame && version === currentSettings.version)
+      return { before: currentSettings, after: currentSettings };
+    try {
+      const updatedSettings = await client.admin.setService(service, newSettings, {
+        version,
+        reason,
+      });
+      return { before: currentSettings, after: updatedSettings };
+    } catch (error) {
+      const shouldGiveUp = expectedVersion !== undefined || attempt === ATTEMPTS_MAX;
+      if (!isRollcallError(error, 'BAD_VERSION') || shouldGiveUp) throw error;
+      currentSettings = await readSettings(client, service);
+    }
+  }
+}
+
+function copySettings({ policy, minimumHealthy, fields }: Settings): Settings {
+  return { policy, minimumHealthy, fields: { ...fields } };
+}
+
+export interface ServiceSnapshot {
+  readonly service: string;
+  readonly settings: ServiceSettingsView;
+  readonly instances: readonly Instance[];
+  /** The instances that timed out, whether or not they are also listed in `instances`. */
+  readonly suspects: readonly RememberedSuspect[];
+}
+
+export async function readServiceSnapshot(
+  client: Client,
+  service: string,
+): Promise<ServiceSnapshot> {
+  const [settings, { instances }, suspects] = await Promise.all([
+    requireSettings(client, service),
+    client.instances(service),
+    client.admin.suspects(service),
+  ]);
+  return { service, settings, instances, suspects };
+}
+
+/**
+ * Computes the new split from the current one, or returns undefined to remove the split. Throws an
+ * `Exit` with the reason if the change is not possible.
+ */
+export type SplitUpdate = (
+  snapshot: ServiceSnapshot,
+  currentSplit: Split | undefined,
+) => Split | undefined;
+
+export function applySplitUpdate(
+  snapshot: ServiceSnapshot,
+  settings: Settings,
+  splitUpdate: SplitUpdate,
+): Settings {
+  const split = splitUpdate(snapshot, parseSplit(settings));
+  const fields: Record<string, string> = { ...settings.fields };
+  // Drop the rollout fields too, because the progress of a rollout does not apply to a different
+  // split.
+  for (const name of [...SPLIT_FIELD_NAMES, ...ROLLOUT_FIELD_NAMES]) delete fields[name];
+  const { policy, minimumHealthy } = settings;
+  return { policy, minimumHealthy, fields: { ...fields, ...(split && toSplitFields(split)) } };
+}
+
+export async function changeSplit(
+  client: Client,
+  snapshot: ServiceSnapshot,
+  {
+    next: splitUpdate,
+    reason,
+  }: { readonly next: SplitUpdate; readonly reason?: string | undefined },
+): Promise<ServiceSettingsView> {
+  const change = (settings: Settings): Settings =>
+    applySplitUpdate(snapshot, settings, splitUpdate);
+  return (await changeSettings(client, snapshot, { change, reason })).after;
+}
+
+/**
+ * Returns an update that gives the version `TAG=VALUE` the given percentage of traffic. An existing
+ * split keeps the hash seed that assigns users to versions, so users stay on their version. A new
+ * version gets a new seed, so different users receive it first.
+ */
+export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
+  const separatorIndex = versionTag.indexOf('=');
+  const version = {
+    tag: versionTag.slice(0, separatorIndex),
+    value: versionTag.slice(separatorIndex + 1),
+  };
+  return (snapshot, currentSplit) => {
+    if (currentSplit?.tag === version.tag && currentSplit.value === version.value)
+      return { ...currentSplit, weight };
+    const split = { ...version, weight, seed: generateSeed() };
+    // A new version must have an instance that is UP, with two exceptions: weight 0, which
+    // operators set before the first instance registers, and a version whose instances have all
+    // timed out, which needs a confirmation instead (`describeSuspectRisk`).
+    if (weight > 0 && countSuspectsIfNoneHealthy(snapshot, split, 'new') === 0)
+      checkVersionIsUp(snapshot, split);
+    if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
+    return split;
+  };
+}
+
+export const generateSeed = (): string => randomUUID().slice(0, 8);
+
+const LISTED_TAGS_MAX = 5;
+
+/** Throws unless the new version of the split has a healthy instance to serve its users. */
+export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split: Split): void {
+  const versionInstances = instances.filter((instance) => isNewVersion(instance, split));
+  if (versionInstances.some(isHealthy)) return;
+  const versionTag = formatVersionTag(split);
+  const hint = `see \`rollcall instances ${service} -o wide\``;
+  if (versionInstances.length > 0)
+    throw new Failure(`no instance of ${service} with the tag ${versionTag} is UP`, hint);
+  const message = `no instance of ${service} has the tag ${versionTag}`;
+  const tags = instances.flatMap((instance) => Object.entries(instance.tags));
+  const names = [...new Set(tags.map(([tag, value]) => `${tag}=${value}`))];
+  const otherVersions = names.filter((name) => name.startsWith(`${split.tag}=`));
+  if (otherVersions.length === 0) {
+    const suggestions = findSimilarNames(versionTag, names);
+    throw new Failure(`${message}${formatDidYouMean(suggestions)}`, hint);
+  }
+  // Do not suggest a running version as a typo correction: the requested tag most likely names the
+  // next version, which has not started yet.
+  const versionList =
+    otherVersions.slice(0, LISTED_TAGS_MAX).join(', ') +
+    (otherVersions.length > LISTED_TAGS_MAX ? ', …' : '');
+  const startHint = `run \`rollcall split ${service} ${versionTag} --weight 0\` so that the version gets no traffic yet, then start an instance of it`;
+  throw new Failure(`${message}; its instances have ${versionList}`, startHint);
+}
+
+/**
+ * Returns how many suspects (timed-out instances) would receive traffic in the old or new version
+ * of a split (`side`), or 0 if that version has a healthy instance.
+ */
+function countSuspectsIfNoneHealthy(
+  { instances, suspects }: ServiceSnapshot,
+  split: Split,
+  side: Side,
+): number {
+  const allInstances = [...instances, ...suspects.map(({ instance }) => instance)];
+  const sideInstances = allInstances.filter((instance) => getSide(instance, split) === side);
+  if (sideInstances.some(isHealthy)) return 0;
+  return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
+}
+
+/**
+ * Returns a warning if changing the traffic split sends more traffic to a version whose instances
+ * have all timed out.
+ */
+export function describeSuspectRisk(
+  snapshot: ServiceSnapshot,
+  oldSplit: Split | undefined,
+  newSplit: Split | undefined,
+): string | undefined {
+  if (newSplit === undefined) return undefined;
+  const isSame =
+    oldSplit !== undefined && formatVersionTag(oldSplit) === formatVersionTag(newSplit);
+  for (const side of ['old', 'new'] as const) {
+    // For a new split, one version gains traffic only if instances of the other version have been
+    // receiving some.
+    const gainsTraffic = isSame
+      ? getSidePercent(newSplit, side) > getSidePercent(oldSplit, side)
+      : getSidePercent(newSplit, side) > 0 &&
+        route(snapshot.instances, oldSplit).endpoints.some(
+          (instance) => getSide(instance, newSplit) !== side,
+        );
+    const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, newSplit, side) : 0;
+    if (suspects === 0) continue;
+    const sideLabel = `${side === 'new' ? 'with' : 'without'} ${formatVersionTag(newSplit)}`;
+    const suspectsText = `only ${count(suspects, 'suspect')}, which may be dead`;
+    return `${snapshot.service} has no healthy instance ${sideLabel}: ${suspectsText}`;
+  }
+  return undefined;
+}
+
+function getSidePercent({ weight }: Split, side: Side): number {
+  return side === 'new' ? weight : 100 - weight;
+}
+
+export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
+  if (split === undefined)
+    throw new Failure(`${snapshot.service} has no split`, 'there is no split to end');
+  checkSplitCanEnd(snapshot, split);
+}
+
+/**
+ * Throws if ending the traffic split would send traffic to instances that currently get none.
+ * `nextSplit` is the split that replaces it, if any; the instances of its new version are exempt.
+ */
+function checkSplitCanEnd(
+  { service, instances }: ServiceSnapshot,
+  split: Split,
+  nextSplit?: Split,
+): void {
+  const { sides, idle } = route(instances, split);
+  const [name, { weight }] = [formatVersionTag(split), split];
+  if (sides !== undefined) {
+    const message = `${service} is still split: ${weight} % of its users are on ${name}`;
+    const hint = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
+    throw new Failure(message, hint);
+  }
+  const idleInstances = route(instances).endpoints.filter(
+    (instance) =>
+      isHealthy(instance) &&
+      getSide(instance, split) === idle &&
+      (nextSplit === undefined || !isNewVersion(instance, nextSplit)),
+  );
+  if (idleInstances.length === 0) return;
+  const instancesText = `${count(idleInstances.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
+  const message = `${instancesText} would receive traffic again: ${idleInstances.map(({ id }) => id).join(', ')}`;
+  // When a new split is being started, also describe the existing one, which the operator may not
+  // know about.
+  const currentState = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
+  const fullMessage =
+    nextSplit === undefined
+      ? message
+      : `cannot split traffic to ${formatVersionTag(nextSplit)} yet: ${currentState}, and ${message}`;
+  throw new Failure(fullMessage, `stop ${idleInstances.length === 1 ? 'it' : 'them'} first`);
+}
+
+export const formatVersionTag = ({ tag, value }: Split): string => `${tag}=${value}`;

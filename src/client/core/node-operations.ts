@@ -1,0 +1,500 @@
+/**
+ * Node operations over one connection. This is the base class of both the client and its sessions.
+ */
+import type * as wire from '../../gen/index.js';
+import type { OperationResponse } from '../../gen/index.js';
+import type { Time } from '../../lib/environment.js';
+import { isRollcallError } from '../../model/errors.js';
+import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
+import { parentPath } from '../../model/path.js';
+import type { Outgoing } from '../../rpc/message-types.js';
+import { fromStatMessage, NODE_KINDS } from '../../rpc/proto-conversions.js';
+import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+import type * as api from '../types.js';
+import type { Connection } from './connection.js';
+import { createSharedDeadline } from './deadline.js';
+import {
+  createPlan,
+  expectResult,
+  getStringLength,
+  ignoreErrorCodes,
+  isWellFormedString,
+  NO_ROOT,
+  type OperationPlan,
+  type PathPrefix,
+  planGet,
+  toReadConsistency,
+  toTreeNode,
+} from './operation.js';
+import {
+  type CallName,
+  check,
+  checkFunction,
+  checkObject,
+  checkOptions,
+  checkText,
+  checkWatch,
+} from './validate-arguments.js';
+import { TreeWatch } from './watch.js';
+
+export interface TreeCallsOptions {
+  readonly root: PathPrefix;
+  readonly time: Time;
+  /** Default timeout for calls that do not set their own. */
+  readonly timeoutMs: number;
+}
+
+export class TreeCalls implements api.Tree {
+  readonly #connection: Connection;
+  readonly #root: PathPrefix;
+  readonly #options: TreeCallsOptions;
+
+  constructor(connection: Connection, options: TreeCallsOptions) {
+    this.#connection = connection;
+    this.#root = options.root;
+    this.#options = options;
+  }
+
+  get(path: string, options: api.CallOptions = {}): Promise<TreeNode | undefined> {
+    const buildPlan = () =>
+      planGet(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
+    const pendingNode = this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
+    return this.#stripRootPrefix(pendingNode, (node) => node && this.#root.toClientNode(node));
+  }
+
+  list(path: string, options: api.ListOptions = {}): Promise<api.Listing> {
+    const root = this.#root;
+    const isRecursive = options?.recursive === true;
+    const buildPlan = () => {
+      const { limit = 0, after = '', withData = false, recursive = false } = options;
+      const page = {
+        limit,
+        after: isRecursive ? root.toFullPath(after) : after,
+        withData,
+        recursive,
+      };
+      const list = {
+        path: root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+        ...page,
+      };
+      const bytes = getStringLength(list.path) + getStringLength(page.after);
+      return createPlan({
+        body: { list },
+        isWrite: false,
+        bytes,
+        parseResponse: parseListResponse,
+      });
+    };
+    return this.#stripRootPrefix(
+      this.#call('list', buildPlan, options),
+      ({ nodes, revision, next }) => ({
+        nodes: nodes.map((node) => root.toClientNode(node)),
+        revision,
+        next: isRecursive && next !== undefined ? root.toClientPath(next) : next,
+      }),
+    );
+  }
+
+  create(
+    path: string,
+    data: api.Bytes | null = '',
+    options: api.CreateOptions = {},
+  ): Promise<api.CreateResult> {
+    const create = (createOptions: api.CreateOptions): Promise<api.CreateResult> =>
+      this.#call(
+        'create',
+        () => planCreate(this.#root.toFullPath(path), data, createOptions),
+        createOptions,
+      );
+    const pendingResult =
+      options?.parents === true ? this.#createWithParents(path, options, create) : create(options);
+    return this.#stripRootPrefix(pendingResult, (createResult) => ({
+      ...createResult,
+      path: this.#root.toClientPath(createResult.path),
+    }));
+  }
+
+  set(
+    path: string,
+    data: api.Bytes | null,
+    options: api.VersionOptions = {},
+  ): Promise<api.SetResult> {
+    return this.#call(
+      'set',
+      () => planSet(this.#root.toFullPath(path), data, options.version),
+      options,
+    );
+  }
+
+  async put(path: string, data: api.Bytes, options: api.CallOptions = {}): Promise<api.SetResult> {
+    checkOptions('put', options);
+    const nextCallOptions = this.#shareDeadline(options);
+    for (;;) {
+      const setResult = await this.set(path, data, nextCallOptions()).catch(
+        ignoreErrorCodes('NO_NODE'),
+      );
+      if (setResult !== undefined) return setResult;
+      const createOptions = { ...nextCallOptions(), parents: true };
+      const createResult = await this.create(path, data, createOptions).catch(
+        ignoreErrorCodes('NODE_EXISTS'),
+      );
+      if (createResult !== undefined)
+        return { stat: createResult.stat, revision: createResult.revision };
+    }
+  }
+
+  delete(path: string, options: api.DeleteOptions = {}): Promise<api.TreeDeleteResult> {
+    const buildPlan = () => {
+      const { version, recursive = false, actor, reason } = options;
+      const body = {
+        delete: { path: this.#root.toFullPath(path), version, recursive, actor, reason },
+      };
+      const parseResponse = (response: OperationResponse) =>
+        parseDeleteResponse(response, recursive);
+      return createPlan({
+        body,
+        isWrite: true,
+        bytes: getStringLength(body.delete.path),
+        parseResponse,
+      });
+    };
+    return this.#call('delete', buildPlan, options);
+  }
+
+  acl(path: string, options: api.CallOptions = {}): Promise<api.AclResult | undefined> {
+    const buildPlan = () => {
+      const getAcl = {
+        path: this.#root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+      };
+      return createPlan({
+        body: { getAcl },
+        isWrite: false,
+        bytes: getStringLength(getAcl.path),
+        parseResponse: parseGetAclResponse,
+      });
+    };
+    return this.#call('acl', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
+  }
+
+  history(path: string, options: api.CallOptions = {}): Promise<readonly api.NodeVersion[]> {
+    const buildPlan = () => {
+      const history = {
+        path: this.#root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+      };
+      return createPlan({
+        body: { history },
+        isWrite: false,
+        bytes: getStringLength(history.path),
+        parseResponse: parseHistoryResponse,
+      });
+    };
+    return this.#call('history', buildPlan, options);
+  }
+
+  setAcl(
+    path: string,
+    acl: readonly AclEntry[],
+    options: api.VersionOptions = {},
+  ): Promise<api.SetResult> {
+    const buildPlan = () => {
+      const setAcl = { path: this.#root.toFullPath(path), acl, version: options.version };
+      const bytes = getStringLength(setAcl.path) + estimateAclBytes(acl);
+      return createPlan({
+        body: { setAcl },
+        isWrite: true,
+        bytes,
+        parseResponse: parseSetResponse,
+      });
+    };
+    return this.#call('setAcl', buildPlan, options);
+  }
+
+  transact(
+    build: (t: api.Transaction) => void,
+    options: api.TransactOptions = {},
+  ): Promise<api.TransactionResult> {
+    const buildPlan = (): OperationPlan<api.TransactionResult> => {
+      checkFunction('build', build);
+      const builder = new TransactionBuilder(this.#root);
+      checkNotAsync(build(builder));
+      return builder.toPlan(options);
+    };
+    return this.#call('transact', buildPlan, options);
+  }
+
+  watch(path: string, options: api.WatchOptions = {}): api.Watch {
+    checkWatch(path, options);
+    return new TreeWatch(this.#connection.watches, path, { ...options, root: this.#root });
+  }
+
+  get #observed() {
+    return this.#connection.seen;
+  }
+
+  #stripRootPrefix<T>(call: Promise<T>, transform: (value: T) => T): Promise<T> {
+    return this.#root.isEmpty ? call : call.then(transform);
+  }
+
+  /**
+   * Creates a node and its missing parents. It tries the node first and creates parents only on
+   * NO_PARENT, because they usually exist.
+   */
+  async #createWithParents(
+    path: string,
+    options: api.CreateOptions,
+    create: (createOptions: api.CreateOptions) => Promise<api.CreateResult>,
+  ): Promise<api.CreateResult> {
+    const nextCallOptions = this.#shareDeadline(options);
+    const createParent = (parent: string): Promise<unknown> =>
+      this.#connection.call(planCreate(parent, '', {}), nextCallOptions());
+    for (;;) {
+      const createResult = await create({ ...options, ...nextCallOptions() }).catch(
+        ignoreErrorCodes('NO_PARENT'),
+      );
+      if (createResult !== undefined) return createResult;
+      await createRecursively(createParent, parentPath(this.#root.toFullPath(path))!);
+    }
+  }
+
+  /**
+   * Returns a function that gives the call options for each step, so that all steps share one
+   * deadline.
+   */
+  #shareDeadline({
+    timeoutMs = this.#options.timeoutMs,
+    signal,
+  }: api.CallOptions): () => api.CallOptions {
+    const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => this.#options.time.nowMs());
+    return () => ({ signal, timeoutMs: nextTimeoutMs() });
+  }
+
+  /**
+   * Validates and sends a call. Validation errors reject the promise instead of throwing
+   * synchronously.
+   */
+  #call<T>(
+    name: CallName,
+    buildPlan: () => OperationPlan<T>,
+    options: api.CallOptions,
+  ): Promise<T> {
+    try {
+      checkOptions(name, options);
+      return this.#connection.call(buildPlan(), options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+}
+
+/**
+ * Throws if the transaction callback returned a promise, because operations that an async callback
+ * added later would be silently dropped.
+ */
+function checkNotAsync(buildResult: unknown): void {
+  const isPromise = buildResult instanceof Promise;
+  if (isPromise) buildResult.catch(() => undefined);
+  check('build', !isPromise, 'a synchronous function');
+}
+
+/**
+ * Creates a node and its missing ancestors, walking up until one exists and then back down.
+ * `create` creates a single node. A node created concurrently by another client counts as success.
+ */
+async function createRecursively(
+  create: (path: string) => Promise<unknown>,
+  path: string,
+): Promise<void> {
+  try {
+    await create(path);
+  } catch (error) {
+    if (isRollcallError(error, 'NODE_EXISTS')) return;
+    const parent = parentPath(path);
+    if (!isRollcallError(error, 'NO_PARENT') || parent === undefined) throw error;
+    await createRecursively(create, parent);
+    await createRecursively(create, path);
+  }
+}
+
+function planCreate(
+  path: string,
+  data: api.Bytes | null,
+  options: api.CreateOptions,
+): OperationPlan<api.CreateResult> {
+  const create = createMessage(path, data, options);
+  return createPlan({
+    body: { create },
+    isWrite: true,
+    bytes: estimateBytes(create),
+    parseResponse: parseCreateResponse,
+  });
+}
+
+function planSet(
+  path: string,
+  data: api.Bytes | null,
+  version: number | undefined,
+): OperationPlan<api.SetResult> {
+  const set = { path, ...toDataFields(data), version };
+  const isValidVersion = version === undefined || (Number.isSafeInteger(version) && version >= 0);
+  const isValidated = isValidVersion && isWellFormedString(path);
+  return createPlan({
+    body: { set },
+    isWrite: true,
+    bytes: estimateBytes(set),
+    parseResponse: parseSetResponse,
+    isValidated,
+  });
+}
+
+type NodeOptions = Pick<api.CreateOptions, 'kind' | 'sequential' | 'ttlMs' | 'acl'>;
+type VersionCondition = Pick<api.VersionOptions, 'version'>;
+
+function createMessage(
+  path: string,
+  data: api.Bytes | null,
+  { kind = 'persistent', sequential = false, ttlMs = 0, acl = [] }: NodeOptions,
+): Outgoing<wire.CreateRequest> & { readonly path: string; readonly data: Uint8Array } {
+  const nodeOptions = { kind: NODE_KINDS.indexOf(kind), sequential, ttlMs, acl };
+  return { path, ...toDataFields(data), ...nodeOptions };
+}
+
+/** Returns the data fields of a request. `null` means null data, as opposed to empty data. */
+function toDataFields(data: api.Bytes | null): { data: Uint8Array; nullData: boolean } {
+  const bytes = data === null ? NULL_DATA : toBytes(data);
+  return { data: bytes, nullData: bytes === NULL_DATA };
+}
+
+function toBytes(data: api.Bytes): Uint8Array {
+  if (typeof data === 'string') {
+    // Reject lone surrogates, which the UTF-8 encoder would silently replace.
+    checkText('data', data);
+    return Buffer.from(data, 'utf8');
+  }
+  check('data', data instanceof Uint8Array, 'a string or Uint8Array');
+  return data;
+}
+
+function estimateBytes(message: { readonly path: string; readonly data: Uint8Array }): number {
+  return getStringLength(message.path) + message.data.length;
+}
+
+function estimateAclBytes(acl: readonly AclEntry[]): number {
+  if (!Array.isArray(acl)) return 0;
+  const lengths = acl.map(
+    (entry) => getStringLength(entry?.scheme) + getStringLength(entry?.id) + 16,
+  );
+  return lengths.reduce((sum, length) => sum + length, 0);
+}
+
+function parseListResponse(response: OperationResponse): api.Listing {
+  const { nodes, revision, nextAfter } = expectResult(response, response.list);
+  return { nodes: nodes.map((node) => toTreeNode(node)), revision, next: nextAfter || undefined };
+}
+
+function parseCreateResponse(response: OperationResponse): api.CreateResult {
+  const { path, stat, revision } = expectResult(response, response.create);
+  return { path, stat: fromStatMessage(stat), revision };
+}
+
+function parseSetResponse(response: OperationResponse): api.SetResult {
+  const { stat, revision } = expectResult(response, response.set);
+  return { stat: fromStatMessage(stat), revision };
+}
+
+function parseDeleteResponse(
+  response: OperationResponse,
+  recursive: boolean,
+): api.TreeDeleteResult {
+  const revision = expectResult(response, response.delete?.revision ?? response.done);
+  return { revision, nodes: recursive ? (response.delete?.nodes ?? 0) : 1 };
+}
+
+function parseHistoryResponse(response: OperationResponse): readonly api.NodeVersion[] {
+  const { values } = toPlainMessage(expectResult(response, response.history));
+  return values.map((value) => ({ ...value, data: Buffer.from(value.data) }));
+}
+
+function parseGetAclResponse(response: OperationResponse): api.AclResult {
+  const { acl, stat, revision } = toPlainMessage(expectResult(response, response.getAcl));
+  return { acl, stat: fromStatMessage(stat), revision };
+}
+
+/** Collects the guards and operations of one transaction and parses its results. */
+export class TransactionBuilder implements api.Transaction {
+  readonly #root: PathPrefix;
+  readonly #guards: Outgoing<wire.Guard>[] = [];
+  readonly #operations: Outgoing<wire.Operation>[] = [];
+  #bytes = 0;
+
+  constructor(root = NO_ROOT) {
+    this.#root = root;
+  }
+
+  check(path: string, guard: api.GuardConditions): this {
+    checkObject('conditions', guard);
+    const { data, ...conditions } = guard;
+    const bytes = data === undefined ? undefined : toBytes(data);
+    this.#guards.push({ ...conditions, path: this.#root.toFullPath(path), data: bytes });
+    this.#bytes += getStringLength(path) + (bytes?.length ?? 0) + 32;
+    return this;
+  }
+
+  create(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
+    const create = createMessage(this.#root.toFullPath(path), data, options);
+    return this.#add({ create }, estimateBytes(create));
+  }
+
+  set(path: string, data: api.Bytes | null, { version }: VersionCondition = {}): this {
+    const set = { path: this.#root.toFullPath(path), ...toDataFields(data), version };
+    return this.#add({ set }, estimateBytes(set));
+  }
+
+  delete(path: string, { version }: VersionCondition = {}): this {
+    return this.#add(
+      { delete: { path: this.#root.toFullPath(path), version } },
+      getStringLength(path),
+    );
+  }
+
+  advanceCounters(path: string, { version = 0, createCount = 0 }: api.NodeCounters): this {
+    const advanceCounters = { path: this.#root.toFullPath(path), version, createCount };
+    return this.#add({ advanceCounters }, getStringLength(path));
+  }
+
+  toPlan({ actor, reason }: api.AuditInfo = {}): OperationPlan<api.TransactionResult> {
+    const [guards, operations] = [this.#guards, this.#operations];
+    const body = { transact: { guards, operations, actor, reason } };
+    const parseResponse = (response: OperationResponse) =>
+      parseTransactResponse(response, this.#root);
+    return createPlan({ body, isWrite: true, bytes: this.#bytes, parseResponse });
+  }
+
+  #add(operation: Outgoing<wire.Operation>, bytes: number): this {
+    this.#operations.push(operation);
+    this.#bytes += bytes + 16;
+    return this;
+  }
+}
+
+function parseTransactResponse(
+  response: OperationResponse,
+  root: PathPrefix,
+): api.TransactionResult {
+  const { results, revision } = expectResult(response, response.transact);
+  return { results: results.map((result) => toTransactionStep(result, root)), revision };
+}
+
+function toTransactionStep(
+  { create, set }: wire.OperationResult,
+  root: PathPrefix,
+): api.TransactionStep {
+  if (create !== undefined) {
+    const path = root.toClientPath(create.path);
+    return { type: 'create', path, stat: fromStatMessage(create.stat) };
+  }
+  if (set !== undefined) return { type: 'set', stat: fromStatMessage(set.stat) };
+  return { type: 'delete' };
+}

@@ -1,0 +1,293 @@
+/**
+ * Unary RPCs outside the session stream, sent to the active member or to a specific one. A failed
+ * call is retried on another member until its deadline if repeating it is safe. Otherwise the error
+ * reports whether the call may have been applied.
+ */
+
+import { backoffDelayMs } from '../../lib/backoff.js';
+import { sleep } from '../../lib/time/timeout.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { fromErrorDetail } from '../../rpc/error-conversion.js';
+import type { Method, Outgoing } from '../../rpc/message-types.js';
+import { services } from '../../rpc/service-definitions.js';
+import type { MemberCallOptions } from '../types.js';
+import type { Channel, ChannelFactory } from './channel.js';
+import { onAbort, withDeadline } from './deadline.js';
+import {
+  abortedError,
+  clientClosedError,
+  connectionLostError,
+  unreachableError,
+  withOutcome,
+} from './operation.js';
+import type { SessionStreamDeps } from './session-stream.js';
+import { REQUEST_BACKOFF } from './timers.js';
+import {
+  checkRequest,
+  checkSignal,
+  checkTimeout,
+  normalizeEndpoint,
+} from './validate-arguments.js';
+
+/** A unary RPC: its method, request and retry semantics. */
+export interface UnaryCall<Request, Response> {
+  readonly method: Method<Request, Response>;
+  readonly request: Outgoing<Request>;
+  /**
+   * Retry semantics. `read` and `repeatable` calls are always safe to retry; a `once` call is not
+   * retried if it may have been applied.
+   */
+  readonly kind: 'read' | 'repeatable' | 'once';
+  /** Per-member timeout. A member that takes longer is considered hung. */
+  readonly memberMsMax?: number;
+}
+
+export interface UnaryResult<Response> {
+  readonly response: Response;
+  /** Address of the member that responded. */
+  readonly endpoint: string;
+}
+
+/**
+ * Default per-member timeout, equal to how long a member tries to serve a read. A healthy member
+ * responds within milliseconds.
+ */
+const MEMBER_TIMEOUT_MS = 2_500;
+
+export interface UnaryOptions extends SessionStreamDeps {
+  readonly open: ChannelFactory;
+  readonly timeoutMs: number;
+  readonly failFast: boolean;
+}
+
+/** Error codes that indicate a problem with the member, so another member may succeed. */
+const FAILOVER_CODES: readonly string[] = ['UNAVAILABLE', 'TIMEOUT', 'CLOSED', 'UNAUTHENTICATED'];
+/** Error codes that mean that no response was received. */
+const NO_RESPONSE_CODES: ReadonlySet<string> = new Set(['UNAVAILABLE', 'TIMEOUT']);
+const NOOP_WATCHER = { onConnected: () => undefined, onFailed: () => undefined };
+
+export class UnaryCalls {
+  readonly #options: UnaryOptions;
+
+  constructor(options: UnaryOptions) {
+    this.#options = options;
+  }
+
+  async send<Request, Response>(
+    call: UnaryCall<Request, Response>,
+    options: MemberCallOptions = {},
+  ): Promise<UnaryResult<Response>> {
+    const { timeoutMs = this.#options.timeoutMs, signal, endpoint, member } = options;
+    if (member !== undefined) return this.#forwardToMember(call, member, options);
+    checkTimeout(timeoutMs);
+    checkSignal(signal);
+    checkRequest(call.method.validateRequest(call.request));
+    if (signal?.aborted === true) throw abortedError(signal);
+    const dueMs = this.#options.time.nowMs() + timeoutMs;
+    return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (deadlineSignal) => {
+      const retryingCall = new RetryingUnaryCall(this.#options, call, {
+        timeoutMs,
+        dueMs,
+        limit: deadlineSignal,
+      });
+      try {
+        return endpoint === undefined
+          ? await retryingCall.sendToAnyMember()
+          : await retryingCall.sendToEndpoint(endpoint);
+      } catch (error) {
+        throw signal?.aborted === true
+          ? abortedError(signal, retryingCall.outcome)
+          : retryingCall.selectError(error);
+      }
+    });
+  }
+
+  /**
+   * Sends the call through another member, which forwards it to `member`. The result's `endpoint`
+   * is that of the forwarding member, and an error from the target does not count against it.
+   */
+  async #forwardToMember<Request, Response>(
+    { method, request, memberMsMax = MEMBER_TIMEOUT_MS }: UnaryCall<Request, Response>,
+    member: string,
+    options: MemberCallOptions,
+  ): Promise<UnaryResult<Response>> {
+    const name = method.path.slice(method.path.lastIndexOf('/') + 1);
+    const forwardRequest = { member, method: name, request: method.requestSerialize(request) };
+    const call = {
+      method: services.Cluster.ForwardToMember,
+      request: forwardRequest,
+      kind: 'read',
+    } as const;
+    // Double the timeout, because the forwarding member gives the target only half of it.
+    const forwardedCall = { ...call, memberMsMax: 2 * memberMsMax };
+    const { response, endpoint } = await this.send(forwardedCall, {
+      ...options,
+      member: undefined,
+    });
+    if (response.error !== undefined) throw fromErrorDetail(response.error);
+    return { response: method.responseDeserialize(Buffer.from(response.response ?? [])), endpoint };
+  }
+}
+
+interface CallDeadline {
+  readonly timeoutMs: number;
+  readonly dueMs: number;
+  /** Aborts at the deadline or when the caller cancels. */
+  readonly limit: AbortSignal;
+}
+
+class RetryingUnaryCall<Request, Response> {
+  readonly #options: UnaryOptions;
+  readonly #call: UnaryCall<Request, Response>;
+  readonly #deadline: CallDeadline;
+  /** The outcome to report if the call fails now: `unknown` if it may have been applied. */
+  outcome: 'not-applied' | 'unknown' = 'not-applied';
+  /** The most recent error that a member returned, such as invalid credentials or no quorum. */
+  #lastRejection: RollcallError | undefined;
+  /** True if the caller's deadline expired while a request was in flight. */
+  #isDeadlineExceeded = false;
+
+  constructor(options: UnaryOptions, call: UnaryCall<Request, Response>, deadline: CallDeadline) {
+    this.#options = options;
+    this.#call = call;
+    this.#deadline = deadline;
+  }
+
+  async sendToEndpoint(endpoint: string): Promise<UnaryResult<Response>> {
+    const channel = this.#options.open(normalizeEndpoint(endpoint));
+    channel.connect(NOOP_WATCHER);
+    try {
+      return await this.#sendOnChannel(channel);
+    } finally {
+      channel.close();
+    }
+  }
+
+  /**
+   * Returns the error to report. An earlier rejection by one member is more useful than a timeout
+   * while trying another, so it takes precedence.
+   */
+  selectError(error: unknown): unknown {
+    const isNoResponse = isRollcallError(error) && NO_RESPONSE_CODES.has(error.code);
+    return isNoResponse && this.#lastRejection !== undefined
+      ? this.#withCallOutcome(this.#lastRejection)
+      : error;
+  }
+
+  async sendToAnyMember(): Promise<UnaryResult<Response>> {
+    const { clientState, random, time } = this.#options;
+    for (let failures = 0; ; failures++) {
+      const channel = await this.#waitForChannel();
+      const { history } = clientState.cluster;
+      try {
+        const result = await this.#sendOnChannel(channel, history);
+        if (clientState.recordResponse(channel) || this.#call.kind !== 'read') return result;
+      } catch (error) {
+        if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
+          this.#lastRejection = error;
+        if (this.#isDeadlineExceeded) {
+          // The caller's deadline may have left this member very little time, so the timeout does
+          // not prove that it is hung. Probe it instead of abandoning it.
+          clientState.probe(channel);
+          throw error;
+        }
+        if (isRollcallError(error, 'WRONG_CLUSTER'))
+          clientState.handleWrongCluster(channel, history);
+        else if (!this.#canRetry(error)) throw error;
+        else if (FAILOVER_CODES.includes(error.code)) {
+          clientState.abandon(channel, error);
+          // One member may accept a CA or token that another does not know yet, so try each, but
+          // fail as soon as all have rejected it.
+          if (error.code === 'UNAUTHENTICATED' && clientState.haveAllEndpointsFailed) throw error;
+        } else {
+          const backoffMs = backoffDelayMs(REQUEST_BACKOFF, failures, random);
+          await sleep(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#deadline.limit);
+          if (this.#deadline.limit.aborted) throw error;
+        }
+      }
+    }
+  }
+
+  async #sendOnChannel(channel: Channel, history?: string): Promise<UnaryResult<Response>> {
+    const { method, request, kind, memberMsMax = MEMBER_TIMEOUT_MS } = this.#call;
+    const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
+    const timeoutMs = kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax);
+    const previousOutcome = this.outcome;
+    try {
+      if (kind !== 'read') this.outcome = 'unknown';
+      const { limit: signal } = this.#deadline;
+      const response = await channel.callUnary(method, request, { timeoutMs, signal, history });
+      return { response, endpoint: channel.endpoint };
+    } catch (error) {
+      const mayBeApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';
+      this.outcome = mayBeApplied ? 'unknown' : previousOutcome;
+      const isLate = this.#deadline.limit.aborted || isRollcallError(error, 'TIMEOUT');
+      if (!isLate || timeoutMs < remainingMs || !channel.isConnected)
+        throw this.#withCallOutcome(error);
+      this.#isDeadlineExceeded = true;
+      throw new RollcallError('TIMEOUT', `request timed out after ${this.#deadline.timeoutMs} ms`, {
+        outcome: this.outcome,
+      });
+    }
+  }
+
+  /**
+   * Sets the error's outcome for the call as a whole. A read has no effect, and an earlier attempt
+   * may have been applied even if a later one was rejected.
+   */
+  #withCallOutcome(error: unknown): unknown {
+    return isRollcallError(error) ? withOutcome(error, this.outcome) : error;
+  }
+
+  #canRetry(error: unknown): error is RollcallError {
+    if (!isRollcallError(error) || this.#deadline.limit.aborted) return false;
+    const isSafe = this.#call.kind !== 'once' || error.outcome === 'not-applied';
+    return isSafe && (error.retryable || FAILOVER_CODES.includes(error.code));
+  }
+
+  /** Waits until a channel to a member of the verified cluster is available. */
+  async #waitForChannel(): Promise<Channel> {
+    const { clientState, failFast, time } = this.#options;
+    for (;;) {
+      const channel = clientState.getActiveChannel();
+      if (typeof channel !== 'number' && clientState.isClusterVerified) return channel;
+      if (clientState.state.value === 'CLOSED') throw clientClosedError(this.outcome);
+      if (failFast && clientState.haveAllEndpointsFailed)
+        throw unreachableError(this.outcome, clientState.lastError);
+      if (typeof channel === 'number') await sleep(time, channel, this.#deadline.limit);
+      else await this.#waitForClusterCheck(channel);
+      if (this.#deadline.limit.aborted) throw unreachableError(this.outcome, clientState.lastError);
+    }
+  }
+
+  /**
+   * Waits until the endpoints are verified to belong to one cluster, or until the channel is
+   * abandoned or the deadline expires.
+   */
+  async #waitForClusterCheck(channel: Channel): Promise<void> {
+    const { clientState, time } = this.#options;
+    const { limit: deadlineSignal } = this.#deadline;
+    // Enforce the connect timeout here. The first two dialed members may both hang, and nothing
+    // else detects that while no call can be sent.
+    const cancelConnectTimer = time.after(clientState.connectTimeoutMs, () => {
+      if (!channel.isConnected)
+        clientState.abandon(
+          channel,
+          connectionLostError(channel.endpoint, 'timed out while connecting'),
+        );
+    });
+    let listenerRemovers: (() => void)[] = [];
+    await new Promise<void>((resolve, reject) => {
+      listenerRemovers = [
+        clientState.onAbandon(() => resolve()),
+        onAbort(deadlineSignal, () => resolve()),
+      ];
+      clientState.onceClusterVerified((error) =>
+        error === undefined ? resolve() : reject(this.#withCallOutcome(error)),
+      );
+    }).finally(() => {
+      cancelConnectTimer();
+      for (const removeListener of listenerRemovers) removeListener();
+    });
+  }
+}

@@ -1,0 +1,238 @@
+/**
+ * Client-side catalog operations: registration requests, paginated listing of services and
+ * instances, and the instance event stream.
+ */
+
+import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { ServiceView } from '../../catalog/service-view.js';
+import { servicePath } from '../../codec/instance.js';
+import type * as wire from '../../gen/index.js';
+import type { OperationResponse } from '../../gen/index.js';
+import type { Time } from '../../lib/environment.js';
+import type { Instance, InstanceSpec } from '../../model/instance.js';
+import type { Outgoing } from '../../rpc/message-types.js';
+import { fromInstanceMessage, toFilterMessage, toStateEnum } from '../../rpc/proto-conversions.js';
+import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+import type { Connection } from '../core/connection.js';
+import { createSharedDeadline } from '../core/deadline.js';
+import { createAbortableIterator } from '../core/observable.js';
+import {
+  createPlan,
+  expectResult,
+  getStringLength,
+  type OperationPlan,
+  type ReadConsistency,
+  toReadConsistency,
+} from '../core/operation.js';
+import { checkFilter, checkOptions, checkState } from '../core/validate-arguments.js';
+import type { TreeWatch } from '../core/watch.js';
+import type * as api from '../types.js';
+
+export interface RegisterResult {
+  readonly instance: Instance;
+  readonly revision: number;
+}
+
+export function planRegister(
+  spec: InstanceSpec,
+  registrationFlags: { readonly takeover: boolean; readonly static: boolean },
+): OperationPlan<RegisterResult> {
+  const body = { register: { ...toRegisterRequest(spec), ...registrationFlags } };
+  return createPlan({
+    body,
+    isWrite: true,
+    bytes: estimateBytes(spec),
+    parseResponse: parseRegisterResponse,
+  });
+}
+
+/**
+ * Builds the request that updates a registered instance. The result's `drainWaitMs` is how long it
+ * takes to notify all clients that the instance is draining, or 0 if it is not draining.
+ */
+export function planUpdate(spec: InstanceSpec, incarnation: number) {
+  const body = { updateInstance: { instance: toRegisterRequest(spec), incarnation } };
+  const parseResponse = (response: OperationResponse) => {
+    return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
+  };
+  return createPlan({ body, isWrite: true, bytes: estimateBytes(spec), parseResponse });
+}
+
+export interface DeregisterParams {
+  readonly service: string;
+  readonly id: string;
+  /** Deregister only this incarnation. 0 matches any incarnation. */
+  readonly incarnation: number;
+  /**
+   * Whether to send the request in the session. Outside a session it can remove instances that
+   * other clients registered.
+   */
+  readonly inSession: boolean;
+  /** If set, the request is recorded in the audit log as an action of this operator. */
+  readonly actor?: string;
+  readonly reason?: string;
+}
+
+export function planDeregister(params: DeregisterParams): OperationPlan<api.DeleteResult> {
+  const { service, id, incarnation, inSession, actor = '', reason = '' } = params;
+  const body = { deregister: { service, id, incarnation, actor, reason } };
+  const parseResponse = (response: OperationResponse) => ({ revision: parseRevision(response) });
+  const bytes = getStringLength(service) + getStringLength(id);
+  return createPlan({
+    body,
+    isWrite: inSession,
+    isSessionlessWrite: !inSession,
+    bytes,
+    parseResponse,
+  });
+}
+
+export function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
+  checkState(spec.state);
+  return { ...spec, state: toStateEnum(spec.state) };
+}
+
+function estimateBytes(spec: InstanceSpec): number {
+  return JSON.stringify(spec).length;
+}
+
+function parseRegisterResponse(response: OperationResponse): RegisterResult {
+  const { instance, revision } = expectResult(response, response.register);
+  return { instance: fromInstanceMessage(expectResult(response, instance)), revision };
+}
+
+function parseRevision(response: OperationResponse): number {
+  const { done, set, register, delete: deleted } = response;
+  return expectResult(response, done ?? set?.revision ?? register?.revision ?? deleted?.revision);
+}
+
+export interface CatalogReadDeps {
+  readonly connection: Connection;
+  readonly time: Time;
+  /** Default timeout for calls that do not set their own. */
+  readonly timeoutMs: number;
+}
+
+export async function readServices(
+  deps: CatalogReadDeps,
+  options: api.CallOptions,
+): Promise<readonly api.ServiceSummary[]> {
+  checkOptions('services', options);
+  const parseResponse = (response: OperationResponse) => expectResult(response, response.services);
+  const pages = await readPages(deps, options, (pageCursor, readOptions) => {
+    const services = { ...readOptions, limit: 0, after: pageCursor };
+    return createPlan({
+      body: { services },
+      isWrite: false,
+      bytes: pageCursor.length,
+      parseResponse,
+    });
+  });
+  return pages.flatMap((page) => toPlainMessage(page).services as api.ServiceSummary[]);
+}
+
+export async function readInstances(
+  deps: CatalogReadDeps,
+  service: string,
+  options: api.InstancesOptions,
+): Promise<api.InstanceList> {
+  checkOptions('instances', options);
+  checkFilter(options.filter);
+  const filter = toFilterMessage(options.filter);
+  const parseResponse = (response: OperationResponse) => expectResult(response, response.instances);
+  const pages = await readPages(deps, options, (pageCursor, readOptions) => {
+    const instances = {
+      service,
+      ...readOptions,
+      filter,
+      limit: 0,
+      after: pageCursor,
+      appliesSplits: true,
+    };
+    return createPlan({
+      body: { instances },
+      isWrite: false,
+      bytes: getStringLength(service) + 64,
+      parseResponse,
+    });
+  });
+  const { revision } = pages.at(-1)!;
+  const instances = pages.flatMap((page) => page.instances.map(fromInstanceMessage));
+  return { instances, revision, clusterEpoch: deps.connection.seen.history };
+}
+
+/**
+ * Reads all pages of a list under one deadline. If the cluster epoch changes in between, it starts
+ * over. Pages are read at different revisions, so they can reflect concurrent changes.
+ */
+async function readPages<Page extends { readonly nextAfter: string }>(
+  { connection, time, ...deps }: CatalogReadDeps,
+  options: api.CallOptions,
+  planPage: (pageCursor: string, readOptions: ReadConsistency) => OperationPlan<Page>,
+): Promise<Page[]> {
+  const { seen } = connection;
+  const { timeoutMs = deps.timeoutMs } = options;
+  const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => time.nowMs());
+  for (;;) {
+    const { history } = seen;
+    const pages: Page[] = [];
+    do {
+      const plan = planPage(pages.at(-1)?.nextAfter ?? '', toReadConsistency(options, seen));
+      pages.push(await connection.call(plan, { ...options, timeoutMs: nextTimeoutMs() }));
+    } while (pages.at(-1)!.nextAfter !== '');
+    if (history === '' || history === seen.history) return pages;
+  }
+}
+
+/**
+ * Streams the instance events of a service. As with any watch the buffer is bounded: a slow
+ * consumer gets the differences as resync events and then continues.
+ */
+export function streamInstanceEvents(
+  deps: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
+  service: string,
+  { filter, signal }: api.WatchInstancesOptions,
+): AsyncIterable<api.InstanceEvent> {
+  return createAbortableIterator(async function* (abortSignal) {
+    const view = new ServiceView(filter);
+    for await (const event of deps.watch(servicePath(service), abortSignal)) {
+      yield* toInstanceEvents(view, event, deps.time.wallMs());
+    }
+  }, signal);
+}
+
+/**
+ * Converts a node watch event to instance events. If events were missed, emits the differences from
+ * the previous list and then the full list, all with `resync` set.
+ */
+export function toInstanceEvents(
+  view: ServiceView,
+  event: api.WatchEvent,
+  time: number,
+): api.InstanceEvent[] {
+  switch (event.type) {
+    case 'snapshot': {
+      const { revision, resync, clusterEpoch } = event;
+      const differences = view.replace(event);
+      const eventFields = { time, resync, more: true };
+      const diffEvents = resync ? differences.map((change) => ({ ...change, ...eventFields })) : [];
+      const { instances } = view;
+      return [...diffEvents, { type: 'snapshot', time, revision, instances, resync, clusterEpoch }];
+    }
+    case 'change':
+      return toChangeEvents(view.apply(event.changes, event.revision), time);
+    case 'stale':
+      return [{ type: 'stale', time, revision: view.revision, ageMs: event.ageMs }];
+    default:
+      view.confirm(event.revision);
+      return [{ type: 'live', time, revision: event.revision }];
+  }
+}
+
+/** Converts the changes of one revision to events, setting `more` on all but the last. */
+function toChangeEvents(changes: readonly InstanceChange[], time: number): api.InstanceEvent[] {
+  return changes.map((change, i) => {
+    const event = { ...change, time, resync: false };
+    return i === changes.length - 1 ? event : { ...event, more: true };
+  });
+}

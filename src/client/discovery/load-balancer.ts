@@ -1,0 +1,631 @@
+/**
+ * The client-side load balancer for one service, which picks an instance for each call. `route`
+ * selects the endpoints that match the call's filter, candidate selection (subset, failover groups,
+ * health, zones) narrows them, and the policy picks one. Pickers are rebuilt lazily after a change,
+ * so most picks run only the policy.
+ */
+import { matchesFilter } from '../../catalog/instance-filter.js';
+import { isRoutable, route } from '../../catalog/routing.js';
+import { getStageKey, isAssignedToNewVersion, isNewVersion } from '../../catalog/traffic-split.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import type { Random, Time } from '../../lib/environment.js';
+import { CallTimes } from '../../lib/latency-histogram.js';
+import { PICK_KINDS_MAX } from '../../model/client-limits.js';
+import { appendResourceLimitHint, classifyError } from '../../model/error-classification.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Instance, InstanceFilter } from '../../model/instance.js';
+import {
+  type Candidate,
+  type Selection,
+  selectCandidates,
+  selectForNewVersion,
+} from '../balancers/candidate-selection.js';
+import type { BalancingConfig } from '../balancers/config.js';
+import { LoadTracker } from '../balancers/load-tracker.js';
+import { createPolicy } from '../balancers/policies.js';
+import type { Picker, Policy, WeightedEndpoint } from '../balancers/policy-interfaces.js';
+import { selectSubset } from '../balancers/subset.js';
+import { wrapListener } from '../core/observable.js';
+import { DeadlineTimer } from '../core/timers.js';
+import { type HealthChange, HealthTracker } from '../health/health-tracker.js';
+import { diffInstanceLists } from '../health/instance-diff.js';
+import { RetryBudget } from '../health/retry-budget.js';
+import type * as api from '../types.js';
+import type { CallStatsEntry } from './call-stats-reporter.js';
+
+export interface LoadBalancerDeps {
+  readonly service: string;
+  readonly time: Time;
+  readonly random: Random;
+  /**
+   * Returns the random seed, from 0 to 2 ** 32, that determines which subset of instances this
+   * client calls.
+   */
+  getSubsetSeed(): number;
+  onHealthEvent(event: api.HealthEvent): void;
+  /**
+   * Registers an instance for the next call statistics report. Called on its first call since the
+   * last report; later calls accumulate in the entry's `times` histogram.
+   */
+  trackCalls(entry: Omit<CallStatsEntry, 'service'>): void;
+  /** Called when a call to the new version of a traffic split fails. */
+  onNewVersionFailure(): void;
+}
+
+/**
+ * Maximum number of picked instances that may reject a call (because of limits or circuit breakers)
+ * before it fails with OVERLOADED.
+ */
+const PICK_REJECTIONS_MAX = 16;
+const NO_RETRY = { maxAttempts: 1, budgetPercent: 0, minRetries: 0 };
+const NO_PICK_OPTIONS: api.PickOptions = {};
+/**
+ * Number of buckets for random split assignment. A split's weight is a percentage with two
+ * decimals.
+ */
+const SPLIT_BUCKETS = 10_000;
+
+/** The cached pickers for one combination of role, tags and version. */
+interface PickerSet {
+  readonly picker: Picker;
+  /**
+   * Returns the picker for picks that exclude all primary endpoints. It is built lazily, because it
+   * is rarely needed.
+   */
+  readonly fallbackPicker: () => Picker;
+  /** Returns the picker over healthy endpoints, which retries use first. It is built lazily. */
+  readonly healthyPicker: () => Picker;
+  readonly isPanic: boolean;
+  readonly tier: string;
+  /** The instances that receive calls if subsetting is enabled; otherwise empty. */
+  readonly instances: readonly Instance[];
+}
+
+/** The criteria that a set of pickers is built for. */
+interface PickCriteria {
+  readonly filter?: InstanceFilter;
+  /** True for calls routed to the new version of a traffic split. */
+  readonly isNew: boolean;
+  /** IDs of instances to exclude. */
+  readonly excludedIds?: ReadonlySet<string>;
+}
+
+export class LoadBalancer {
+  readonly calls: CallListeners;
+  readonly #deps: LoadBalancerDeps;
+  readonly #candidates = new CandidateList();
+  readonly #health: HealthTracker;
+  /**
+   * IDs of the instances excluded through `Discovery.avoid`, each with its number of active
+   * handles.
+   */
+  readonly #avoided = new Map<string, number>();
+  readonly #budget: RetryBudget;
+  readonly #timer: DeadlineTimer;
+  #config: BalancingConfig;
+  readonly #policies = new LruCache<string, Policy>(PICK_KINDS_MAX);
+  readonly #pickerSets = new LruCache<string, PickerSet>(PICK_KINDS_MAX);
+  /**
+   * Cached pickers for picks without a role or tags. Index 0 is for the old version (or all
+   * instances if there is no split), and index 1 for the new version.
+   */
+  #defaultPickerSets: [old?: PickerSet, new?: PickerSet] = [];
+  #subset: readonly Instance[] | undefined;
+  #healthVersion = -1;
+  #isPanic = false;
+
+  constructor(deps: LoadBalancerDeps, config: BalancingConfig) {
+    this.calls = new CallListeners(deps.service);
+    this.#deps = deps;
+    this.#config = config;
+    const { time, random } = deps;
+    this.#health = new HealthTracker(config, random, (change) => this.#emitHealthEvent(change));
+    this.#budget = new RetryBudget(config.retry ?? NO_RETRY);
+    this.#timer = new DeadlineTimer(time, () => this.#onTimer());
+  }
+
+  get policy(): string {
+    return this.#config.policy;
+  }
+
+  /** The instances in this client's subset, or undefined if subsetting is disabled. */
+  get subset(): readonly Instance[] | undefined {
+    if (this.#config.subset === 0) return undefined;
+    if (this.#health.version !== this.#healthVersion) this.#invalidatePickers();
+    this.#subset ??= this.#getSubsetInstances();
+    return this.#subset;
+  }
+
+  avoid(id: string): Disposable {
+    let isDisposed = false;
+    this.#countAvoided(id, 1);
+    return {
+      [Symbol.dispose]: () => {
+        if (!isDisposed) this.#countAvoided(id, -1);
+        isDisposed = true;
+      },
+    };
+  }
+
+  /** Replaces the service's instance list, which must be in registration order. */
+  setInstances(instances: readonly Instance[]): void {
+    const routableInstances = instances.filter(isRoutable);
+    this.#candidates.replace(routableInstances);
+    this.#health.setInstances(routableInstances, this.nowMs());
+    this.#invalidatePickers();
+    this.#armTimer();
+  }
+
+  setConfig(config: BalancingConfig): void {
+    const { policy, boundedLoad, split } = this.#config;
+    if ((split && getStageKey(split)) !== (config.split && getStageKey(config.split)))
+      this.#candidates.loads.resetCallStats();
+    if (policy !== config.policy || boundedLoad !== config.boundedLoad) this.#policies.clear();
+    this.#config = config;
+    this.#health.reconfigure(config, this.nowMs());
+    this.#budget.reconfigure(config.retry ?? NO_RETRY);
+    this.#invalidatePickers();
+    this.#armTimer();
+  }
+
+  pick(options: api.PickOptions = NO_PICK_OPTIONS): WeightedEndpoint | undefined {
+    return this.#pick(options, this.#routesToNewVersion(options));
+  }
+
+  #pick(options: api.PickOptions, isNew: boolean): WeightedEndpoint | undefined {
+    const { picker, fallbackPicker } = this.#getPickerSet(options, isNew);
+    return (
+      picker.pick(options) ??
+      fallbackPicker().pick(options) ??
+      this.#pickOutsideSubset(options, isNew)
+    );
+  }
+
+  /**
+   * Picks from a newly computed subset of the remaining instances. Used when a call excludes every
+   * instance in this client's usual subset, including the spares.
+   */
+  #pickOutsideSubset(options: api.PickOptions, isNew: boolean): WeightedEndpoint | undefined {
+    const { exclude = [] } = options;
+    if (this.#config.subset === 0 || exclude.length === 0) return undefined;
+    return this.#getPickerSet(options, isNew, exclude).picker.pick(options);
+  }
+
+  /** Returns true if the traffic split routes this call to the new version. */
+  #routesToNewVersion({ key }: api.PickOptions): boolean {
+    const { split } = this.#config;
+    if (split === undefined) return false;
+    if (key !== undefined) return isAssignedToNewVersion(split, key);
+    return (
+      this.#deps.random.below(SPLIT_BUCKETS) < Math.round((split.weight * SPLIT_BUCKETS) / 100)
+    );
+  }
+
+  /**
+   * True if a traffic split sends 100% of the traffic to the new version. Otherwise the panic mode
+   * and failover tier reported for the service are those of the old version.
+   */
+  get #isFullyOnNewVersion(): boolean {
+    return this.#config.split?.weight === 100;
+  }
+
+  /**
+   * Picks an instance and counts the request as in flight. Returns undefined if there is no
+   * instance. Throws OVERLOADED if limits, circuit breakers or the retry budget block the call.
+   */
+  acquire(options: api.AcquireOptions = NO_PICK_OPTIONS): api.PickHandle | undefined {
+    const { attempt = 1, repeated = false } = options;
+    if (attempt === 1) this.#budget.recordCall(this.nowMs());
+    if (repeated && !this.#budget.tryAcquire(this.nowMs()))
+      throw this.#rejectOverloaded(attempt, 'the retry budget is exhausted');
+    const isNew = this.#routesToNewVersion(options);
+    const { isPanic } = this.#getPickerSet(options, isNew);
+    const exclude = [...(options.exclude ?? [])];
+    for (let rejections = 0; rejections < PICK_REJECTIONS_MAX; rejections++) {
+      const pickOptions = rejections === 0 ? options : { ...options, exclude };
+      const healthyPicker =
+        attempt > 1 ? this.#getPickerSet(pickOptions, isNew).healthyPicker() : undefined;
+      const pick = healthyPicker?.pick(pickOptions) ?? this.#pick(pickOptions, isNew);
+      if (pick === undefined && rejections === 0) {
+        this.calls.onCallRejected('NO_INSTANCE', attempt);
+        return undefined;
+      }
+      if (pick === undefined) break;
+      if (this.#tryAdmit(pick, isPanic)) return new CountedPick(pick, this, attempt);
+      exclude.push(pick.instance.id);
+    }
+    const reason =
+      this.#health.serviceBreaker === 'OPEN'
+        ? 'the service-wide circuit breaker is open'
+        : 'all instances are at their request limit or have a half-open circuit breaker';
+    throw this.#rejectOverloaded(attempt, reason);
+  }
+
+  /** Maximum attempts per call, including the first. */
+  get maxAttempts(): number {
+    return (this.#config.retry ?? NO_RETRY).maxAttempts;
+  }
+
+  /**
+   * Records the result of a call. Fast errors are left out of the latency average, so that a
+   * failing instance does not attract more calls.
+   */
+  onCallEnded(outcome: CallOutcome): void {
+    const { pick, result, latencyMs, elapsedMs, nowMs } = outcome;
+    const { load, instance } = pick;
+    const isSlower = !(latencyMs < load.latency.valueAt(nowMs));
+    const healthResult = result === 'client_error' ? 'ok' : result;
+    if (healthResult === 'ok' || (healthResult === 'error' && isSlower))
+      load.latency.add(latencyMs, nowMs);
+    this.#health.end(instance.id, healthResult, elapsedMs, nowMs);
+    this.#armTimer();
+    if (result !== 'cancelled') this.#recordCallStats(pick, latencyMs, result);
+    this.calls.onCallEnded(outcome);
+  }
+
+  #recordCallStats(
+    { load, instance }: WeightedEndpoint,
+    latencyMs: number,
+    result: api.CallResult,
+  ): void {
+    load.times ??= new CallTimes();
+    const { times } = load;
+    const { split } = this.#config;
+    const isNew = split !== undefined && isNewVersion(instance, split);
+    if (times.count === 0) {
+      const splitKey = split === undefined ? '' : getStageKey(split);
+      this.#deps.trackCalls({ id: instance.id, split: splitKey, isNew, times });
+    }
+    const hasFailed = result === 'error';
+    times.add(latencyMs, hasFailed, result === 'client_error');
+    if (hasFailed && isNew) this.#deps.onNewVersionFailure();
+  }
+
+  describe(id: string): api.InstanceHealth {
+    const nowMs = this.nowMs();
+    const load = this.#candidates.loads.get(id);
+    const { active = 0 } = load ?? {};
+    const latencyMs = load?.latency.valueAt(nowMs) ?? Number.NaN;
+    return { id, active, latencyMs, ...this.#health.getState(id, nowMs) };
+  }
+
+  get summary() {
+    const { isPanic, tier } = this.#getPickerSet(NO_PICK_OPTIONS, this.#isFullyOnNewVersion);
+    return { breaker: this.#health.serviceBreaker, isPanic, tier };
+  }
+
+  close(): void {
+    this.#timer.stop();
+    this.calls.close();
+  }
+
+  nowMs(): number {
+    return this.#deps.time.nowMs();
+  }
+
+  #tryAdmit({ instance, load }: WeightedEndpoint, isPanic: boolean): boolean {
+    return this.#health.begin(instance.id, load.active, this.nowMs(), isPanic) === 'go';
+  }
+
+  #rejectOverloaded(attempt: number, reason: string): RollcallError {
+    this.calls.onCallRejected('OVERLOADED', attempt);
+    return new RollcallError('OVERLOADED', `${this.#deps.service}: ${reason}`);
+  }
+
+  #getPickerSet(
+    { role, tags }: api.PickOptions,
+    isNew: boolean,
+    excludedIds: readonly string[] = [],
+  ): PickerSet {
+    if (this.#health.version !== this.#healthVersion) this.#invalidatePickers();
+    if (role === undefined && tags === undefined && excludedIds.length === 0) {
+      this.#defaultPickerSets[Number(isNew)] ??= this.#buildDefaultPickerSet(isNew);
+      return this.#defaultPickerSets[Number(isNew)]!;
+    }
+    const keyParts = [role, Object.entries(tags ?? {}).sort(), [...excludedIds].sort(), isNew];
+    const key = JSON.stringify(keyParts);
+    const cachedPickerSet = this.#pickerSets.get(key);
+    if (cachedPickerSet !== undefined) return cachedPickerSet;
+    const filter = { tags: role === undefined ? { ...tags } : { ...tags, role } };
+    const pickerSet = this.#buildPickerSet(key, {
+      filter,
+      isNew,
+      excludedIds: new Set(excludedIds),
+    });
+    this.#pickerSets.set(key, pickerSet);
+    return pickerSet;
+  }
+
+  #buildDefaultPickerSet(isNew: boolean): PickerSet {
+    const pickerSet = this.#buildPickerSet(isNew ? 'new' : '', { isNew });
+    if (isNew === this.#isFullyOnNewVersion && pickerSet.isPanic !== this.#isPanic) {
+      this.#isPanic = pickerSet.isPanic;
+      const reason = this.#isPanic
+        ? 'too few healthy instances; routing to all instances'
+        : 'enough instances are healthy again';
+      this.#emitHealthEvent({
+        id: undefined,
+        type: this.#isPanic ? 'panic' : 'panic-ended',
+        reason,
+      });
+    }
+    return pickerSet;
+  }
+
+  #buildPickerSet(key: string, criteria: PickCriteria): PickerSet {
+    const policy = this.#policies.get(key) ?? this.#createPolicy();
+    this.#policies.set(key, policy);
+    const { endpoints, isPanic, tier, ...selection } = this.#selectCandidates(criteria);
+    const picker = policy.createPicker(endpoints);
+    const createLazyPicker = (pickerEndpoints: Selection['endpoints']): (() => Picker) => {
+      let cachedPicker = pickerEndpoints === endpoints ? picker : undefined;
+      return () => (cachedPicker ??= this.#createPolicy().createPicker(pickerEndpoints));
+    };
+    const [fallbackPicker, healthyPicker] = [
+      createLazyPicker(selection.fallbacks),
+      createLazyPicker(selection.healthy),
+    ];
+    const instances =
+      this.#config.subset === 0 ? [] : selection.inUse.map(({ instance }) => instance);
+    return { picker, fallbackPicker, healthyPicker, isPanic, tier, instances };
+  }
+
+  /**
+   * Selects the candidates for a pick. Each version of a split has its own failover groups, subset
+   * and zone preference.
+   */
+  #selectCandidates({ filter, isNew, excludedIds }: PickCriteria): Selection {
+    const { subset, split } = this.#config;
+    const allCandidates = this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
+    const { instances } = this.#candidates;
+    const matchingInstances = filter
+      ? instances.filter((instance) => matchesFilter(instance, filter))
+      : instances;
+    const { endpoints, sides } = route(matchingInstances, split);
+    const toEligibleCandidates = (routedInstances: readonly Instance[]): readonly Candidate[] => {
+      const routedCandidates = filterCandidates(routedInstances, allCandidates);
+      const eligibleCandidates = excludedIds?.size
+        ? routedCandidates.filter(({ instance }) => !excludedIds.has(instance.id))
+        : routedCandidates;
+      return subset === 0
+        ? eligibleCandidates
+        : selectSubset(eligibleCandidates, this.#config, this.#deps.getSubsetSeed());
+    };
+    if (sides === undefined) return selectCandidates(toEligibleCandidates(endpoints), this.#config);
+    if (!isNew) return selectCandidates(toEligibleCandidates(sides.old), this.#config);
+    return selectForNewVersion(
+      toEligibleCandidates(sides.new),
+      toEligibleCandidates(sides.old),
+      this.#config,
+    );
+  }
+
+  /**
+   * Returns the instances in this client's subset, for each version of a traffic split that
+   * currently receives traffic.
+   */
+  #getSubsetInstances(): readonly Instance[] {
+    const { weight = 0 } = this.#config.split ?? {};
+    const oldInstances = weight < 100 ? this.#getPickerSet(NO_PICK_OPTIONS, false).instances : [];
+    const newInstances = weight > 0 ? this.#getPickerSet(NO_PICK_OPTIONS, true).instances : [];
+    return [...new Set([...oldInstances, ...newInstances])];
+  }
+
+  #createPolicy(): Policy {
+    const { random, time } = this.#deps;
+    const { policy, boundedLoad } = this.#config;
+    return createPolicy(policy, { random, nowMs: () => time.nowMs(), boundedLoad });
+  }
+
+  #countAvoided(id: string, change: 1 | -1): void {
+    const count = (this.#avoided.get(id) ?? 0) + change;
+    if (count === 0) this.#avoided.delete(id);
+    else this.#avoided.set(id, count);
+    this.#invalidatePickers();
+  }
+
+  #invalidatePickers(): void {
+    this.#healthVersion = this.#health.version;
+    this.#defaultPickerSets = [];
+    this.#subset = undefined;
+    this.#pickerSets.clear();
+  }
+
+  /** Applies health transitions that are due, such as the end of an ejection. */
+  #onTimer(): void {
+    this.#health.tick(this.nowMs());
+    this.#armTimer();
+  }
+
+  #armTimer(): void {
+    this.#timer.fireBy(this.#health.nextDueMs());
+  }
+
+  #emitHealthEvent({ id, type, reason }: HealthChange): void {
+    const { service, time } = this.#deps;
+    this.#deps.onHealthEvent({ time: time.wallMs(), service, id, type, reason });
+  }
+}
+
+/**
+ * Returns the entries of `allCandidates` that belong to `instances`. Both lists must be in the same
+ * order.
+ */
+function filterCandidates(
+  instances: readonly Instance[],
+  allCandidates: readonly Candidate[],
+): readonly Candidate[] {
+  if (instances.length === allCandidates.length) return allCandidates;
+  const matches: Candidate[] = [];
+  for (const candidate of allCandidates)
+    if (candidate.instance === instances[matches.length]) matches.push(candidate);
+  return matches;
+}
+
+/** The result of one call attempt. */
+export interface CallOutcome {
+  readonly pick: WeightedEndpoint;
+  readonly attempt: number;
+  readonly result: api.CallResult;
+  /** The reported latency or, if none was reported, the time from acquire to report. */
+  readonly latencyMs: number;
+  readonly elapsedMs: number;
+  readonly nowMs: number;
+}
+
+interface PickOwner {
+  nowMs(): number;
+  onCallEnded(outcome: CallOutcome): void;
+}
+
+/** A pick that counts as an in-flight request until it is first reported or disposed. */
+export class CountedPick implements api.PickHandle {
+  readonly instance: Instance;
+  readonly #pick: WeightedEndpoint;
+  readonly #attempt: number;
+  readonly #deps: PickOwner;
+  readonly #startedAtMs: number;
+  #isReported = false;
+
+  constructor(pick: WeightedEndpoint, deps: PickOwner, attempt = 1) {
+    this.instance = pick.instance;
+    this.#pick = pick;
+    this.#attempt = attempt;
+    this.#deps = deps;
+    this.#startedAtMs = deps.nowMs();
+    pick.load.active++;
+  }
+
+  report(result: api.CallResult, latencyMs?: number): void {
+    if (this.#isReported) return;
+    this.#isReported = true;
+    const pick = this.#pick;
+    pick.load.active--;
+    const nowMs = this.#deps.nowMs();
+    const elapsedMs = nowMs - this.#startedAtMs;
+    const attempt = this.#attempt;
+    this.#deps.onCallEnded({
+      pick,
+      attempt,
+      result,
+      latencyMs: latencyMs ?? elapsedMs,
+      elapsedMs,
+      nowMs,
+    });
+  }
+
+  reportError(error: unknown, latencyMs?: number): void {
+    appendResourceLimitHint(error);
+    this.report(classifyError(error), latencyMs);
+  }
+
+  /** Ends the request. If it was not reported, it counts as neither a success nor a failure. */
+  [Symbol.dispose](): void {
+    this.report('cancelled');
+  }
+}
+
+type Listener = (call: api.CallEvent) => void;
+
+/**
+ * The `watchCalls` listeners for one service. They are notified of each completed attempt and each
+ * attempt that found no instance. Invariant: without listeners, a call allocates nothing here.
+ */
+class CallListeners {
+  readonly #service: string;
+  /** Copy-on-write list, because it is iterated for every call and rarely changes. */
+  #listeners: readonly Listener[] = [];
+
+  constructor(service: string) {
+    this.#service = service;
+  }
+
+  watch(listener: Listener): Disposable {
+    const wrappedListener = wrapListener(listener);
+    this.#listeners = [...this.#listeners, wrappedListener];
+    return {
+      [Symbol.dispose]: () => {
+        this.#listeners = this.#listeners.filter(
+          (existingListener) => existingListener !== wrappedListener,
+        );
+      },
+    };
+  }
+
+  onCallEnded({ pick, result, latencyMs, attempt }: CallOutcome): void {
+    if (this.#listeners.length === 0) return;
+    const { id } = pick.instance;
+    this.#emit({ service: this.#service, id, result, code: undefined, latencyMs, attempt });
+  }
+
+  onCallRejected(code: 'NO_INSTANCE' | 'OVERLOADED', attempt = 1): void {
+    if (this.#listeners.length === 0) return;
+    const rejectionFields = { id: undefined, result: 'rejected', latencyMs: 0 } as const;
+    this.#emit({ service: this.#service, ...rejectionFields, code, attempt });
+  }
+
+  close(): void {
+    this.#listeners = [];
+  }
+
+  #emit(call: api.CallEvent): void {
+    for (const listener of this.#listeners) listener(call);
+  }
+}
+
+/**
+ * The instances that the load balancer can pick from, each with its load and health. Invariant:
+ * unchanged entries keep their object identity and position, so that one change among 20,000
+ * instances is cheap. A list that has been returned is never mutated.
+ */
+class CandidateList {
+  readonly loads = new LoadTracker();
+  #instances: readonly Instance[] = [];
+  #all: readonly Candidate[] = [];
+
+  get instances(): readonly Instance[] {
+    return this.#instances;
+  }
+
+  /** Replaces the instance list, which must be in registration order. */
+  replace(instances: readonly Instance[]): void {
+    const difference = diffInstanceLists(this.#instances, instances);
+    const { start, before, after } = difference;
+    const changedCandidates = after.map((instance): Candidate => {
+      const { id, weight } = instance;
+      return {
+        instance,
+        load: this.loads.getOrCreate(id),
+        weight,
+        isUsable: true,
+        isHalfOpen: false,
+      };
+    });
+    const trailingCandidates = this.#all.slice(start + before.length);
+    this.#all = this.#all.slice(0, start).concat(changedCandidates, trailingCandidates);
+    this.#instances = instances;
+    this.loads.pruneDeparted(difference);
+  }
+
+  /** Returns the candidates with their current health and slow-start weights applied. */
+  withHealth(
+    health: HealthTracker,
+    nowMs: number,
+    avoidedIds: ReadonlyMap<string, unknown>,
+  ): readonly Candidate[] {
+    let updatedCandidates: Candidate[] | undefined;
+    for (let index = 0; index < this.#all.length; index++) {
+      const candidate = this.#all[index]!;
+      const { id, weight: baseWeight } = candidate.instance;
+      const weight = baseWeight * health.slowStartFactor(id, nowMs);
+      const isUsable = health.isUsable(id) && (avoidedIds.size === 0 || !avoidedIds.has(id));
+      const isHalfOpen = health.isHalfOpen(id);
+      const hasSameHealth = isUsable === candidate.isUsable && isHalfOpen === candidate.isHalfOpen;
+      if (hasSameHealth && Object.is(weight, candidate.weight)) continue;
+      updatedCandidates ??= [...this.#all];
+      updatedCandidates[index] = { ...candidate, weight, isUsable, isHalfOpen };
+    }
+    this.#all = updatedCandidates ?? this.#all;
+    return this.#all;
+  }
+}

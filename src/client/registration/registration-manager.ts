@@ -1,0 +1,258 @@
+/**
+ * Manages a client's registrations: creates them from the caller's arguments, shares sessions among
+ * them, and closes them with the client.
+ */
+
+import type { Random, Time } from '../../lib/environment.js';
+import { isLoopback } from '../../lib/net/address.js';
+import { getGracefulShutdown } from '../../lifecycle/server-drainer.js';
+import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
+import { RollcallError } from '../../model/errors.js';
+import {
+  DRAIN_WAIT_MS_MIN,
+  SESSION_GRACE_MS_DEFAULT,
+  SESSION_TIMEOUT_MS_DEFAULT,
+} from '../../model/limits.js';
+import type { Connection } from '../core/connection.js';
+import { createSharedDeadline } from '../core/deadline.js';
+import type { ObservableValue } from '../core/observable.js';
+import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
+import { checkName, checkNonNegativeInteger, checkTimeout } from '../core/validate-arguments.js';
+import type * as api from '../types.js';
+import {
+  AddressDetector,
+  DetectedAddress,
+  type FetchClusterAddresses,
+} from './address/address-detector.js';
+import type { HostNetwork } from './address/host-network.js';
+import { type RegistrationDeps, ServiceRegistration } from './registration.js';
+import { type ResolvedTarget, resolveTarget } from './resolve-target.js';
+
+export interface RegistrationsDeps {
+  readonly time: Time;
+  readonly random: Random;
+  readonly machine: HostNetwork;
+  readonly log: api.ClientLogger;
+  readonly zone: string | undefined;
+  readonly clientState: ObservableValue<api.ClientState>;
+  readonly fetchCluster: FetchClusterAddresses;
+  /** The client's own connection, used for static instances, which belong to no session. */
+  readonly connection: Connection;
+  readonly connect: (sessionConfig: SessionConfig) => Connection;
+  /** Aborts when the client closes. */
+  readonly closeSignal: AbortSignal;
+  /** Throws if the client is closed or the caller's signal has aborted. */
+  checkOpen(signal: AbortSignal | undefined): void;
+  /**
+   * Closes the client. Called once SIGTERM or SIGINT has shut down all registered servers, if the
+   * application does not handle the signal itself.
+   */
+  close(): Promise<void>;
+}
+
+export class Registrations {
+  readonly #deps: RegistrationsDeps;
+  readonly #pool: SessionPool;
+  readonly #addressDetector: AddressDetector;
+  readonly #registrations = new Set<ServiceRegistration>();
+
+  constructor(deps: RegistrationsDeps) {
+    this.#deps = deps;
+    this.#pool = new SessionPool(deps.connect);
+    this.#addressDetector = new AddressDetector(deps.fetchCluster, deps.machine);
+  }
+
+  get all(): Iterable<ServiceRegistration> {
+    return this.#registrations;
+  }
+
+  get connections(): Connection[] {
+    return this.#pool.connections;
+  }
+
+  async register(
+    service: string,
+    targetArgument: api.RegistrationTarget,
+    options: api.RegisterOptions,
+  ): Promise<api.Registration> {
+    const { time, zone, closeSignal, checkOpen } = this.#deps;
+    checkOpen(options.signal);
+    checkRegistration(service, options);
+    const { timeoutMs } = options;
+    const deadline =
+      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
+    const targetOptions = { service, options, registeredAt: time.wallMs(), zone, closeSignal };
+    const target = await resolveTarget(targetArgument, {
+      ...targetOptions,
+      addressDetector: this.#addressDetector,
+    });
+    checkOpen(options.signal);
+    const claimOptions = { takeover: options.takeover === true, static: options.static === true };
+    const registrationDeps = this.#createRegistrationDeps(options, target);
+    const registration = new ServiceRegistration(registrationDeps, target.spec, claimOptions);
+    this.#registrations.add(registration);
+    await registration.start({ ...options, timeoutMs: deadline?.nextTimeoutMs() });
+    if (target.detectedAddress === undefined)
+      void this.#warnIfLoopback(registration, target.spec.address);
+    if (target.server !== undefined) await this.#bindToServer(registration, target.server, options);
+    return registration;
+  }
+
+  /**
+   * Ties the registration to the server's graceful shutdown, so that draining, closing and
+   * deregistering happen in order however the server is stopped.
+   */
+  async #bindToServer(
+    registration: ServiceRegistration,
+    server: api.ServerLike,
+    { drainOnSigterm }: api.RegisterOptions,
+  ): Promise<void> {
+    if (!server.listening) {
+      await registration.close();
+      throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
+    }
+    const shutdown = getGracefulShutdown(server);
+    const removeShutdownHook = shutdown.add({
+      announceDraining: () => registration.announceDrain(),
+      remove: () => registration.close(),
+      quietMs: DRAIN_WAIT_MS_MIN,
+    });
+    const signalHandler = {
+      shutDown: () => shutdown.end(SHUTDOWN_TIMEOUT_MS),
+      releaseResources: async () => {
+        if (this.#registrations.size === 0) await this.#deps.close();
+      },
+    };
+    const removeSignalHandler =
+      drainOnSigterm === false ? undefined : onSignals(SHUTDOWN_SIGNALS, signalHandler);
+    const cleanUp = (): void => {
+      removeShutdownHook();
+      removeSignalHandler?.();
+    };
+    registration.signal.addEventListener('abort', cleanUp, { once: true });
+  }
+
+  /** Ends all registrations because the client is closing. */
+  async onClientClose(): Promise<void> {
+    await Promise.all([...this.#registrations].map((registration) => registration.onClientClose()));
+  }
+
+  /** Closes the remaining registration sessions. */
+  async close(): Promise<void> {
+    await this.#pool.close();
+  }
+
+  /**
+   * Warns if an explicit loopback address is registered while a member runs on another host. That
+   * may be intended, but is often a mistake.
+   */
+  async #warnIfLoopback({ service, id }: ServiceRegistration, address: string): Promise<void> {
+    if (!isLoopback(address)) return;
+    const member = await this.#addressDetector.findRemoteMember({}).catch(() => undefined);
+    if (member === undefined) return;
+    const text =
+      'registered a loopback address, but a member runs on another machine; ' +
+      'clients there cannot reach this instance';
+    this.#deps.log.warn({ service, id, address, member }, text);
+  }
+
+  #createRegistrationDeps(
+    options: api.RegisterOptions,
+    { detectedAddress, boundAddress, ids }: ResolvedTarget,
+  ): RegistrationDeps {
+    const { time, random, log, clientState, connection: clientConnection } = this.#deps;
+    const { sessionTimeoutMs: timeoutMs = SESSION_TIMEOUT_MS_DEFAULT } = options;
+    const { graceMs = SESSION_GRACE_MS_DEFAULT, static: isStatic } = options;
+    const addressDeps = {
+      addressDetector: this.#addressDetector,
+      time,
+      log,
+      clientState,
+      boundAddress,
+    };
+    return {
+      time,
+      random,
+      log,
+      ids,
+      detectedAddress: detectedAddress && new DetectedAddress(addressDeps, detectedAddress),
+      acquireConnection: () =>
+        isStatic === true ? clientConnection : this.#pool.acquire(timeoutMs, graceMs),
+      releaseConnection: async (connection) => {
+        if (connection !== clientConnection) await this.#pool.release(connection);
+      },
+      isDisconnected: () => clientState.value !== 'READY',
+      onEnded: (registration) => {
+        this.#registrations.delete(registration);
+        // Close the idle stream after the last registration, so that it does not keep a stopping
+        // server's process alive.
+        if (this.#registrations.size === 0) clientConnection.closeIfIdle();
+      },
+    };
+  }
+}
+
+function checkRegistration(service: string, options: api.RegisterOptions): void {
+  checkName('service', service);
+  if (options.id !== undefined) checkName('option id', options.id);
+  checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
+  checkNonNegativeInteger('graceMs', options.graceMs);
+  if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
+}
+
+/**
+ * Time that in-flight requests get to finish after a termination signal, before their connections
+ * are closed.
+ */
+const SHUTDOWN_TIMEOUT_MS = 10_000;
+
+/**
+ * Pool of sessions for a client's registrations. Registrations with the same timeout and grace
+ * period share one connection, which is opened for the first, closed after the last, and replaced
+ * if its session is lost.
+ */
+export class SessionPool {
+  readonly #connect: (sessionConfig: SessionConfig) => Connection;
+  readonly #entries = new Map<string, { readonly connection: Connection; users: number }>();
+  readonly #unconfirmedSessions = new UnconfirmedSessions();
+
+  constructor(connect: (sessionConfig: SessionConfig) => Connection) {
+    this.#connect = connect;
+  }
+
+  get connections(): Connection[] {
+    return [...this.#entries.values()].map(({ connection }) => connection);
+  }
+
+  acquire(timeoutMs: number, graceMs: number): Connection {
+    const key = `${timeoutMs}/${graceMs}`;
+    let entry = this.#entries.get(key);
+    if (entry === undefined || entry.connection.endError !== undefined) {
+      const sessionConfig = this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs);
+      entry = { connection: this.#connect(sessionConfig), users: 0 };
+      this.#entries.set(key, entry);
+    }
+    entry.users++;
+    return entry.connection;
+  }
+
+  /** Releases a connection. Its session is closed when the last user releases it. */
+  async release(connection: Connection): Promise<void> {
+    for (const [key, entry] of this.#entries) {
+      if (entry.connection !== connection) continue;
+      entry.users--;
+      if (entry.users > 0) return;
+      this.#entries.delete(key);
+      await connection.close();
+      this.#unconfirmedSessions.remember(connection.sessionManager);
+      return;
+    }
+    await connection.close();
+  }
+
+  async close(): Promise<void> {
+    const entries = [...this.#entries.values()];
+    this.#entries.clear();
+    await Promise.all(entries.map(({ connection }) => connection.close()));
+  }
+}

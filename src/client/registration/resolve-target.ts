@@ -1,0 +1,242 @@
+/**
+ * Resolves what a caller wants to register into a full instance spec, applying defaults and taking
+ * the address, port and protocol from a listening server. Shared by `register`, the integrations
+ * and the CLI.
+ */
+import cluster from 'node:cluster';
+import { Server as HttpsServer } from 'node:https';
+import { Server as TcpServer } from 'node:net';
+import { hostname } from 'node:os';
+import { Server as TlsServer } from 'node:tls';
+import { applySpecDefaults, generateCandidateIds } from '../../catalog/registration-spec.js';
+import { isWildcard } from '../../lib/net/address.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { isHttpServer } from '../../lifecycle/http-drain.js';
+import { isHttp2 } from '../../lifecycle/server-drainer.js';
+import { RollcallError } from '../../model/errors.js';
+import { FIELD_DEFAULTS, type InstanceSpec } from '../../model/instance.js';
+import { withDeadline } from '../core/deadline.js';
+import { abortedError, clientClosedError } from '../core/operation.js';
+import { check, checkOptions } from '../core/validate-arguments.js';
+import { planRegister } from '../discovery/catalog-operations.js';
+import type { InstanceTarget, RegisterOptions, RegistrationTarget, ServerLike } from '../types.js';
+import type { AddressChoice, AddressDetector } from './address/address-detector.js';
+import { type AdvertisedAddress, parseAdvertisedAddress } from './address/advertise.js';
+import { checkSpec } from './id-claim.js';
+
+/** Placeholder address, used until the real one is detected. */
+const PLACEHOLDER_ADDRESS = '127.0.0.1';
+
+export interface ResolvedTarget {
+  readonly spec: InstanceSpec;
+  /**
+   * Instance IDs to try in order if earlier ones are in use. There is only one if the caller
+   * specified the ID.
+   */
+  readonly ids: readonly string[];
+  readonly server: ServerLike | undefined;
+  /** The auto-detected address, or undefined if the caller specified the address. */
+  readonly detectedAddress: AddressChoice | undefined;
+  /** The server's listen address, if known. */
+  readonly boundAddress: string | undefined;
+}
+
+export interface TargetOptions {
+  readonly service: string;
+  readonly options: RegisterOptions;
+  readonly addressDetector: AddressDetector;
+  /** Registration time, in Unix milliseconds. */
+  readonly registeredAt: number;
+  /** The zone that this process runs in, if configured. */
+  readonly zone: string | undefined;
+  /** Aborts when the client closes. */
+  readonly closeSignal?: AbortSignal | undefined;
+}
+
+export async function resolveTarget(
+  input: RegistrationTarget,
+  context: TargetOptions,
+): Promise<ResolvedTarget> {
+  const target = typeof input === 'number' ? { port: input } : input;
+  const isObject = typeof target === 'object' && target !== null;
+  check(
+    'target',
+    isObject,
+    'a port, an object with a port, or a server that is or will be listening',
+  );
+  if (!isServer(target)) checkOptions('target of register', target);
+  const server = isServer(target) ? target : undefined;
+  const hostPort = isServer(target) ? await getListenAddress(target, context) : target;
+  const callerFields: CallerFields = {
+    ...omitUndefined(server === undefined ? target : {}),
+    ...omitUndefined(context.options),
+  };
+  const boundAddress = server === undefined ? callerFields.address || undefined : hostPort.address;
+  const advertisedAddress = getAdvertisedAddress(callerFields);
+  const fields = { ...callerFields, address: advertisedAddress?.address ?? callerFields.address };
+  const port = advertisedAddress?.port ?? hostPort.port;
+  const spec = buildSpec(fields, { port, protocol: inferProtocol(server) }, context);
+  checkSpec(spec);
+  if (isConcreteAddress(fields.address))
+    return {
+      spec,
+      ids: getCandidateIds(fields, spec),
+      server,
+      detectedAddress: undefined,
+      boundAddress,
+    };
+  // Validate the request first, so that invalid input is rejected before any RPC is sent.
+  planRegister(spec, { takeover: false, static: false });
+  const { timeoutMs, signal } = context.options;
+  const detectedAddress = await context.addressDetector.detect(boundAddress, { timeoutMs, signal });
+  const resolvedSpec = { ...spec, address: detectedAddress.address };
+  return {
+    spec: resolvedSpec,
+    ids: getCandidateIds(fields, resolvedSpec),
+    server,
+    detectedAddress,
+    boundAddress,
+  };
+}
+
+/**
+ * Returns the instance IDs to try in order: the caller's ID, or else generated ones. The first
+ * generated ID uses the host name rather than the address, which may not be detected yet.
+ */
+function getCandidateIds(
+  { id }: CallerFields,
+  hostPort: Pick<InstanceSpec, 'address' | 'port'>,
+): readonly string[] {
+  return id === undefined
+    ? generateCandidateIds(hostPort, { host: hostname(), suffix: getWorkerSuffix() })
+    : [id];
+}
+
+/**
+ * Parses the `advertise` option: the address at which clients reach the server if it differs from
+ * the listen address.
+ */
+function getAdvertisedAddress({ advertise }: CallerFields): AdvertisedAddress | undefined {
+  if (advertise === undefined) return undefined;
+  const parseResult = parseAdvertisedAddress(advertise);
+  if (typeof parseResult === 'string')
+    throw new RollcallError('INVALID_ARGUMENT', `advertise ${parseResult}`);
+  return parseResult;
+}
+
+/** The instance fields that the caller specified. Options take precedence over the target. */
+type CallerFields = Partial<InstanceTarget> & RegisterOptions;
+
+/**
+ * Returns true for a concrete address. A wildcard such as 0.0.0.0 is not one that clients can
+ * connect to.
+ */
+function isConcreteAddress(address: string | undefined): address is string {
+  return address !== undefined && address !== '' && !isWildcard(address);
+}
+
+function buildSpec(
+  fields: CallerFields,
+  { port, protocol }: { readonly port: number; readonly protocol: string },
+  context: TargetOptions,
+): InstanceSpec {
+  const hostPort = {
+    address: isConcreteAddress(fields.address) ? fields.address : PLACEHOLDER_ADDRESS,
+    port,
+  };
+  return applySpecDefaults({
+    ...fields,
+    ...hostPort,
+    service: context.service,
+    id: getCandidateIds(fields, hostPort)[0]!,
+    protocol: fields.protocol ?? protocol,
+    zone: fields.zone ?? context.zone,
+    registeredAt: context.registeredAt,
+  });
+}
+
+function isServer(target: ServerLike | InstanceTarget): target is ServerLike {
+  return 'listening' in target && typeof target.address === 'function';
+}
+
+function omitUndefined(fields: object): object {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+}
+
+async function getListenAddress(
+  server: ServerLike,
+  context: TargetOptions,
+): Promise<{ address: string; port: number }> {
+  if (!server.listening) await waitUntilListening(server, context);
+  const hostPort = server.address();
+  if (hostPort === null || typeof hostPort === 'string') {
+    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
+    throw new RollcallError('INVALID_ARGUMENT', text);
+  }
+  return { address: hostPort.address, port: hostPort.port };
+}
+
+/**
+ * Waits until the server is listening. Without a timeout, waits indefinitely or until the client is
+ * closed.
+ */
+async function waitUntilListening(
+  server: ServerLike,
+  { options, closeSignal }: TargetOptions,
+): Promise<void> {
+  const { timeoutMs, signal } = options;
+  const deadlineOptions = { time: systemTime, timeoutMs, signal, closeSignal };
+  await withDeadline(deadlineOptions, (deadline) => onceListening(server, deadline));
+  if (closeSignal?.aborted === true) throw clientClosedError();
+  if (signal?.aborted === true) throw abortedError(signal);
+  if (server.listening) return;
+  throw new RollcallError('TIMEOUT', `the server did not start listening within ${timeoutMs} ms`);
+}
+
+/** Resolves when the server starts listening or the deadline aborts. */
+function onceListening(server: ServerLike, deadline: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const removeListeners = (): void => {
+      server.off('listening', onDone);
+      server.off('error', onError);
+      deadline.removeEventListener('abort', onDone);
+    };
+    const onDone = (): void => {
+      removeListeners();
+      resolve();
+    };
+    const onError = (cause: unknown): void => {
+      removeListeners();
+      reject(new RollcallError('INVALID_ARGUMENT', 'the server failed to listen', { cause }));
+    };
+    server.once('listening', onDone);
+    server.once('error', onError);
+    deadline.addEventListener('abort', onDone, { once: true });
+  });
+}
+
+/**
+ * Infers the server's protocol from its class. The protocol becomes the scheme of the instance's
+ * URL.
+ */
+function inferProtocol(server: ServerLike | undefined): string {
+  const isTls = server instanceof TlsServer || server instanceof HttpsServer;
+  const isHttp = server !== undefined && (isHttpServer(server) || isHttp2(server));
+  if (isHttp) return isTls ? 'https' : 'http';
+  if (isTls) return 'tls';
+  return server instanceof TcpServer ? 'tcp' : FIELD_DEFAULTS.protocol;
+}
+
+/**
+ * Returns an ID suffix that distinguishes this worker from its siblings, or an empty string outside
+ * a worker. Workers of `node:cluster` (and of PM2, which uses it) share one port, so without a
+ * suffix each would be mistaken for a restart of another.
+ */
+function getWorkerSuffix(): string {
+  if (!cluster.isWorker) return '';
+  const { exec_mode: mode, pm_id: id } = process.env;
+  // PM2 reuses a worker's number for its replacement, so the replacement takes over the same
+  // instance.
+  const isPm2Worker = mode === 'cluster_mode' && id !== undefined && /^\d+$/.test(id);
+  return `-${isPm2Worker ? id : cluster.worker!.id}`;
+}

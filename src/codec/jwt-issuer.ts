@@ -1,0 +1,68 @@
+/**
+ * Validates JWT issuer rules: the expected `iss` and `aud` claims, and the source of the issuer's
+ * public keys.
+ */
+
+import { isLoopback } from '../lib/net/address.js';
+import type { IssuerRule } from '../model/access.js';
+import { JWKS_BYTES_MAX } from '../model/limits.js';
+import { validateText } from './command-field-codecs.js';
+
+/** The asymmetric JWK key types, whose public keys can verify signatures but not create them. */
+const ASYMMETRIC_KEY_TYPES: readonly unknown[] = ['RSA', 'EC', 'OKP'];
+
+export function validateIssuer({ issuer, audience, keys }: IssuerRule): string | undefined {
+  if (issuer === '') return 'the issuer is required and must match the iss claim of its tokens';
+  if (audience === '')
+    return 'the audience (aud) is required: without it, tokens issued for other applications would be accepted';
+  const validationError =
+    validateText('the issuer', issuer) ?? validateText('the audience', audience);
+  if (validationError !== undefined) return validationError;
+  if (isInlineKeySet(keys)) return validateKeySet(keys);
+  const urlError = validateKeysUrl(keys === '' ? issuer : keys);
+  if (urlError === undefined || keys !== '') return urlError;
+  return `${urlError}; or specify the issuer's keys explicitly`;
+}
+
+/** Returns whether the value is an inline JWKS document rather than a URL. */
+export function isInlineKeySet(keys: string): boolean {
+  return keys.trimStart().startsWith('{');
+}
+
+/**
+ * Requires HTTPS for a key URL, except on loopback. An attacker who could tamper with the keys in
+ * transit could forge tokens for any identity.
+ */
+export function validateKeysUrl(url: string): string | undefined {
+  const parsedUrl = URL.canParse(url) ? new URL(url) : undefined;
+  const isSafe =
+    parsedUrl?.protocol === 'https:' ||
+    (parsedUrl?.protocol === 'http:' && isLoopback(parsedUrl.hostname));
+  return isSafe
+    ? validateText('the URL', url)
+    : `keys must be fetched from an https:// URL, got "${url}"`;
+}
+
+function validateKeySet(text: string): string | undefined {
+  const validationError = validateText('the key set', text, JWKS_BYTES_MAX);
+  if (validationError !== undefined) return validationError;
+  const keys = parseKeySet(text);
+  if (keys === undefined) return 'the keys must be a JSON Web Key Set: {"keys": […]}';
+  if (!keys.every((key) => ASYMMETRIC_KEY_TYPES.includes(key.kty)))
+    return 'a key set may contain only RSA, EC and OKP keys: other key types are shared secrets';
+  return keys.some((key) => 'd' in key)
+    ? 'the key set contains a private key, which would allow forging tokens: provide only the public keys'
+    : undefined;
+}
+
+function parseKeySet(text: string): readonly Readonly<Record<string, unknown>>[] | undefined {
+  try {
+    const { keys } = JSON.parse(text);
+    const isNonEmptyArray = Array.isArray(keys) && keys.length > 0;
+    return isNonEmptyArray && keys.every((key) => typeof key === 'object' && key !== null)
+      ? keys
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}

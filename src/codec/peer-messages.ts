@@ -1,0 +1,331 @@
+/**
+ * Codec for the messages between cluster members. A payload is a sequence of self-delimiting
+ * messages, so payloads can be concatenated without decoding. Decoding never throws: a malformed
+ * payload yields `undefined`. The log entries in a decoded message share memory with the input.
+ */
+
+import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
+import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-types.js';
+import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import type { CallCount } from '../model/peer-messages.js';
+import {
+  PEER_AUTH_MODES,
+  type PeerHello,
+  type PeerMessage,
+  type PollerDelay,
+  type RememberedProgress,
+  type SessionEpoch,
+} from '../model/peer-messages.js';
+import type { EntryBatch, LogBatch } from '../model/raft-log.js';
+import type { Append, AppendResponse, Commit, RaftMessage } from '../model/raft-messages.js';
+import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
+import { COUNT, type Field, FLAG, oneOf, text } from './command-field-codecs.js';
+import { encodeLogBatch, readLogBatch, readOffsets, SNAPSHOT, writeLengths } from './log-batch.js';
+import {
+  encodeMembershipResponse,
+  encodeRequest,
+  readMembershipResponse,
+  readRequest,
+} from './membership.js';
+import { listOf, structCodec, taggedUnionCodec } from './struct-codec.js';
+
+/** The peer protocol version. Increment it for every change that older members cannot read. */
+export const PEER_PROTOCOL_VERSION = 6;
+
+export function encodeHello(hello: PeerHello): Uint8Array {
+  const writer = new ByteWriter(128);
+  const { clusterEpoch, memberId, name, protocolVersion, remembered } = hello;
+  writer.text(clusterEpoch?.clusterId ?? '');
+  writer.text(memberId);
+  writer.text(name);
+  writer.varint(protocolVersion);
+  writer.varint(clusterEpoch?.generation ?? 1);
+  writer.text(clusterEpoch?.nonce ?? '');
+  writer.text(hello.proof);
+  writer.varint(remembered?.term ?? NO_TERM);
+  writer.varint(remembered?.index ?? NO_INDEX);
+  writer.bool(remembered?.isRemoved ?? false);
+  if (hello.cluster !== undefined) writer.text(hello.cluster);
+  return writer.finish();
+}
+
+/**
+ * Decodes the handshake (hello) message of a peer connection. Trailing bytes are skipped, because
+ * later versions may append fields.
+ */
+export function decodeHello(bytes: Uint8Array): PeerHello | undefined {
+  return decodeWith(bytes, readHello);
+}
+
+function readHello(reader: ByteReader): PeerHello {
+  const clusterId = TEXT.read(reader);
+  const memberId = asMemberId(TEXT.read(reader));
+  if (memberId === '') reader.fail('hello without a member id');
+  const senderFields = { memberId, name: TEXT.read(reader), protocolVersion: reader.varint() };
+  const clusterEpoch = readClusterEpoch(reader, clusterId);
+  const proof = TEXT.read(reader);
+  const remembered = readRememberedProgress(reader);
+  const cluster = reader.remaining > 0 ? TEXT.read(reader) : undefined;
+  reader.raw(reader.remaining);
+  const optionalFields = {
+    ...(remembered && { remembered }),
+    ...(cluster !== undefined && { cluster }),
+  };
+  return { clusterEpoch, ...senderFields, proof, ...optionalFields };
+}
+
+function readRememberedProgress(reader: ByteReader): RememberedProgress | undefined {
+  const rememberedProgress = { term: asTerm(reader.varint()), index: asIndex(reader.varint()) };
+  if (reader.bool()) return { ...rememberedProgress, isRemoved: true };
+  return rememberedProgress.term === NO_TERM && rememberedProgress.index === NO_INDEX
+    ? undefined
+    : rememberedProgress;
+}
+
+function readClusterEpoch(reader: ByteReader, clusterId: string): ClusterEpoch | undefined {
+  const generation = reader.varint();
+  const nonce = TEXT.read(reader);
+  if (clusterId === '') return undefined;
+  return (
+    epochFromParts(clusterId, generation, nonce) ??
+    reader.fail('hello has an invalid cluster epoch')
+  );
+}
+
+const MEMBER_ID = text(64);
+const TEXT = text(PEER_TEXT_BYTES_MAX);
+const BYTE: Field<number> = {
+  write: (writer, value) => writer.u8(value),
+  read: (reader) => reader.u8(),
+};
+
+/**
+ * Size of the smallest log batch: one byte each for kind, term, first index, time, count and one
+ * entry length.
+ */
+const LOG_BATCH_BYTES_MIN = 6;
+const MESSAGE_HEADER = { from: MEMBER_ID, to: MEMBER_ID, term: COUNT };
+
+function writeMessageHeader(writer: ByteWriter, { from, to, term }: RaftMessage): void {
+  writer.text(from);
+  writer.text(to);
+  writer.varint(term);
+}
+
+function readMessageHeader(reader: ByteReader) {
+  const from = asMemberId(MEMBER_ID.read(reader));
+  return { from, to: asMemberId(MEMBER_ID.read(reader)), term: asTerm(reader.varint()) };
+}
+
+const LOG_BATCHES = listOf<LogBatch>(
+  { write: (writer, batch) => encodeLogBatch(batch, writer), read: readLogBatch },
+  LOG_BATCH_BYTES_MIN,
+);
+
+const APPEND: Field<Append> = {
+  write: (writer, message) => {
+    writeMessageHeader(writer, message);
+    writer.varint(message.prevIndex);
+    writer.varint(message.prevTerm);
+    writer.varint(message.commitIndex);
+    writer.varint(message.round);
+    LOG_BATCHES.write(writer, message.runs);
+  },
+  read: (reader) => ({
+    type: 'append',
+    ...readMessageHeader(reader),
+    prevIndex: asIndex(reader.varint()),
+    prevTerm: asTerm(reader.varint()),
+    commitIndex: asIndex(reader.varint()),
+    round: reader.varint(),
+    runs: LOG_BATCHES.read(reader),
+  }),
+};
+
+const APPEND_RESPONSE: Field<AppendResponse> = {
+  write: (writer, message) => {
+    writeMessageHeader(writer, message);
+    writer.bool(message.accepted);
+    writer.varint(message.index);
+    writer.varint(message.hintIndex);
+    writer.varint(message.hintTerm);
+    writer.varint(message.round);
+  },
+  read: (reader) => ({
+    type: 'appendResponse',
+    ...readMessageHeader(reader),
+    accepted: reader.bool(),
+    index: asIndex(reader.varint()),
+    hintIndex: asIndex(reader.varint()),
+    hintTerm: asTerm(reader.varint()),
+    round: reader.varint(),
+  }),
+};
+
+const COMMIT: Field<Commit> = {
+  write: (writer, message) => {
+    writeMessageHeader(writer, message);
+    writer.varint(message.index);
+    writer.varint(message.indexTerm);
+  },
+  read: (reader) => ({
+    type: 'commit',
+    ...readMessageHeader(reader),
+    index: asIndex(reader.varint()),
+    indexTerm: asTerm(reader.varint()),
+  }),
+};
+
+const RAFT_MESSAGE = taggedUnionCodec<'type', RaftMessage>('type', {
+  voteRequest: { ...MESSAGE_HEADER, pre: FLAG, lastIndex: COUNT, lastTerm: COUNT, transfer: FLAG },
+  voteResponse: { ...MESSAGE_HEADER, pre: FLAG, granted: FLAG },
+  append: APPEND,
+  appendResponse: APPEND_RESPONSE,
+  heartbeat: { ...MESSAGE_HEADER, commitIndex: COUNT, round: COUNT },
+  heartbeatResponse: { ...MESSAGE_HEADER, round: COUNT },
+  readRequest: { ...MESSAGE_HEADER, id: COUNT },
+  readResponse: { ...MESSAGE_HEADER, id: COUNT, index: COUNT },
+  installSnapshot: { ...MESSAGE_HEADER, snapshot: SNAPSHOT },
+  timeoutNow: MESSAGE_HEADER,
+  commit: COMMIT,
+});
+
+export function encodeMessage(message: RaftMessage, writer: ByteWriter): void {
+  RAFT_MESSAGE.write(writer, message);
+}
+
+export function decodeMessage(bytes: Uint8Array): RaftMessage | undefined {
+  return decodeWith(bytes, readMessage);
+}
+
+function readMessage(reader: ByteReader): RaftMessage {
+  const message = RAFT_MESSAGE.read(reader);
+  if (message.type === 'append') checkLogBatches(message, reader);
+  return message;
+}
+
+/**
+ * Checks that the batches of an append are contiguous from `prevIndex` and that their terms never
+ * decrease.
+ */
+function checkLogBatches({ prevIndex, runs }: Append, reader: ByteReader): void {
+  let nextIndex = prevIndex + 1;
+  let lastTerm = 0;
+  for (const { first, term, count } of runs) {
+    if (first !== nextIndex) reader.fail('gap between log batches');
+    if (term < lastTerm) reader.fail('log batch terms decrease');
+    nextIndex += count;
+    lastTerm = term;
+  }
+}
+
+const BATCH: Field<EntryBatch> = {
+  write: (writer, batch) => {
+    writer.varint(batch.count);
+    writeLengths(batch, writer);
+    writer.raw(batch.bytes);
+  },
+  read: (reader) => {
+    const count = reader.count();
+    const offsets = readOffsets(reader, count);
+    return { count, offsets, bytes: reader.raw(offsets[count]!) };
+  },
+};
+
+const SESSIONS = listOf(structCodec<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
+
+const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
+  raft: {
+    write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
+    read: (reader) => ({ type: 'raft', message: readMessage(reader) }),
+  },
+  forward: { boot: COUNT, first: COUNT, batch: BATCH },
+  forwardReply: { boot: COUNT, next: COUNT, accepting: FLAG },
+  sessionReport: { number: COUNT, touched: SESSIONS, closed: SESSIONS },
+  sessionReportReply: { number: COUNT, term: COUNT, committed: COUNT, refused: listOf(COUNT) },
+  status: {
+    id: TEXT,
+    name: TEXT,
+    role: oneOf('leader', 'follower', 'candidate', 'learner', 'quarantined'),
+    disk: oneOf('ok', 'stalled'),
+    hasClients: FLAG,
+    term: COUNT,
+    commitIndex: COUNT,
+    appliedIndex: COUNT,
+    pid: COUNT,
+    version: TEXT,
+    maxSupportedVersion: BYTE,
+    peerAddress: TEXT,
+    clientAddress: TEXT,
+    httpAddress: TEXT,
+    peerAuth: oneOf(...PEER_AUTH_MODES),
+    slowReaders: listOf(structCodec<PollerDelay>({ service: TEXT, needsMs: COUNT }), 2),
+    callCounts: listOf(
+      structCodec<CallCount>({ service: TEXT, requests: COUNT, failures: COUNT }),
+      3,
+    ),
+  },
+  digest: {
+    format: COUNT,
+    revision: COUNT,
+    digest: {
+      ...TEXT,
+      read: (reader) => {
+        const digest = TEXT.read(reader);
+        return /^[0-9a-f]{16}$/.test(digest) ? digest : reader.fail('invalid digest');
+      },
+    },
+  },
+  membership: {
+    number: COUNT,
+    request: { write: (writer, request) => encodeRequest(request, writer), read: readRequest },
+  },
+  membershipResponse: {
+    number: COUNT,
+    response: {
+      write: (writer, response) => encodeMembershipResponse(response, writer),
+      read: readMembershipResponse,
+    },
+  },
+});
+
+export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): void {
+  PEER_MESSAGE.write(writer, message);
+}
+
+/** Estimates the encoded size of a message, so that a writer can reserve capacity. */
+export function estimateBytes(message: PeerMessage): number {
+  switch (message.type) {
+    case 'forward':
+      return 32 + message.batch.bytes.length + 3 * message.batch.count;
+    case 'sessionReport':
+      return 32 + 12 * (message.touched.length + message.closed.length);
+    case 'raft': {
+      if (message.message.type !== 'append') return 128;
+      let bytes = 128;
+      for (const batch of message.message.runs) bytes += 48 + batch.bytes.length + 3 * batch.count;
+      return bytes;
+    }
+    default:
+      return 256;
+  }
+}
+
+/**
+ * Decodes all peer messages in a payload. Returns `undefined` if a message is malformed or bytes
+ * are left over.
+ */
+export function decodePeerMessages(bytes: Uint8Array): PeerMessage[] | undefined {
+  return decodeWith(bytes, (reader) => {
+    const messages: PeerMessage[] = [];
+    while (reader.remaining > 0) messages.push(readPeerMessage(reader));
+    return messages;
+  });
+}
+
+function readPeerMessage(reader: ByteReader): PeerMessage {
+  const message = PEER_MESSAGE.read(reader);
+  if (message.type === 'forward' && !Number.isSafeInteger(message.first + message.batch.count))
+    reader.fail('request number out of range');
+  return message;
+}

@@ -1,0 +1,121 @@
+/**
+ * The shared client listener of the protocol adapters. Each connection is counted and measured, or
+ * rejected if the member is at its connection limit. An unauthorized client keeps its slot only
+ * until another connection needs it.
+ */
+
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
+import { overloadedError, type RollcallError } from '../model/errors.js';
+import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
+import type { AdmittedConnection } from '../server/connection-limiter.js';
+import type { ProtocolContext } from '../server/protocol-adapter.js';
+import { type AcceptedConnection, TlsMux, type TlsMuxOptions } from './tls-mux.js';
+
+export interface Client extends AcceptedConnection {
+  /**
+   * Marks the client as authorized, which protects its connection from eviction. Returns false if
+   * the client already has too many connections.
+   */
+  readonly keep: (identities: readonly string[]) => boolean;
+}
+
+export interface ListenerOptions extends Pick<TlsMuxOptions, 'protocols'> {
+  /** The listener's name, used in metrics. */
+  readonly name: string;
+  /**
+   * Set if the protocol's clients do not support TLS. They are served in plaintext regardless of
+   * the member's TLS mode.
+   */
+  readonly isPlaintextOnly?: boolean;
+  readonly onConnection: (client: Client) => void;
+}
+
+type ListenerDeps = Pick<
+  ProtocolContext,
+  'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'
+>;
+
+/** Starts a client listener. Rejects with the system error if it cannot listen. */
+export async function listenForClients(
+  { listen, service, metrics, tls: configuredTls, logger, time }: ListenerDeps,
+  { name, protocols, isPlaintextOnly = false, onConnection }: ListenerOptions,
+): Promise<BoundListener> {
+  const tls = isPlaintextOnly ? undefined : configuredTls;
+  const { connections } = service;
+  /**
+   * Admitted connections by remote address and port, which are the same for a raw socket and its
+   * TLS wrapper.
+   */
+  const connectionsByOrigin = new Map<string, AdmittedConnection>();
+  const tlsMux = new TlsMux({
+    tls,
+    logger,
+    time,
+    protocols,
+    onConnection: (acceptedConnection) => {
+      if (!isPlaintextOnly && !(acceptedConnection.socket instanceof TLSSocket))
+        metrics.plaintext(name, acceptedConnection.socket);
+      const connection = connectionsByOrigin.get(formatRemoteAddress(acceptedConnection.socket));
+      const keep: Client['keep'] = (identities) =>
+        connection === undefined ||
+        connections.markAuthorized(connection, identities, () =>
+          service.access.isOperator(identities),
+        );
+      onConnection({ ...acceptedConnection, keep });
+    },
+  });
+  const { address, close } = await listenOnAll(listen, (socket) => {
+    const connection = toAdmittedConnection(socket);
+    if (connections.admit(connection)) {
+      const origin = formatRemoteAddress(socket);
+      connectionsByOrigin.set(origin, connection);
+      socket.once('close', () => {
+        connections.closed(connection);
+        if (connectionsByOrigin.get(origin) === connection) connectionsByOrigin.delete(origin);
+      });
+      tlsMux.accept(socket);
+      // At the connection limit with TLS enabled, just close the socket, because sending an error
+      // would cost a TLS handshake.
+    } else if (tls !== undefined) socket.destroy();
+    else
+      onConnection({
+        socket,
+        authenticatedIdentities: [],
+        error: connectionLimitError(),
+        keep: () => false,
+      });
+  });
+  return {
+    address,
+    close: () => {
+      tlsMux.close();
+      close();
+    },
+  };
+}
+
+export function connectionLimitError(): RollcallError {
+  return overloadedError('this member has reached its connection limit: try another member');
+}
+
+export function toAdmittedConnection(socket: Socket): AdmittedConnection {
+  return {
+    host: socket.remoteAddress ?? '',
+    traffic: () => ({ received: socket.bytesRead, sent: socket.bytesWritten }),
+    evict: () => void socket.destroy(),
+  };
+}
+
+/**
+ * Returns whether the client is on this machine: its address is the socket's local address or any
+ * loopback address.
+ */
+export function isFromThisMachine({
+  remoteAddress,
+  localAddress,
+}: Partial<Record<'remoteAddress' | 'localAddress', string | undefined>>): boolean {
+  if (remoteAddress === undefined) return false;
+  return remoteAddress === localAddress || isLoopback(remoteAddress);
+}

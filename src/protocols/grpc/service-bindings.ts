@@ -1,0 +1,101 @@
+/**
+ * Binds the services of the public API to their handlers, independently of the transport: sockets
+ * in production, virtual time in the simulator.
+ */
+
+import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
+import { authorize } from '../../api/member-operations.js';
+import { ACCESS_OPERATIONS } from '../../api/rbac-operations.js';
+import { SESSION_OPERATIONS } from '../../api/session-operations.js';
+import type { RollcallError } from '../../model/errors.js';
+import { services } from '../../rpc/service-definitions.js';
+import type { GrpcContext } from './adapter-context.js';
+import { withAuthentication } from './auth-interceptor.js';
+import { backup } from './backup-handler.js';
+import { clusterHandlers } from './cluster-handlers.js';
+import { toCallStatus } from './error-status.js';
+import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
+import { getPrincipal } from './principal.js';
+import {
+  type AnyCall,
+  type AnyHandler,
+  rejectMalformed,
+  withRecovery,
+  withSafeDecoders,
+} from './recovery-interceptor.js';
+import { createTtlHandlers, handleRegisterStream, setState } from './registration-handlers.js';
+import { SessionStream } from './session-stream.js';
+import { subscribe } from './subscription.js';
+import { unaryHandlers } from './unary-calls.js';
+import { watch } from './watch-encoder.js';
+
+export interface ServiceBinding {
+  /** The method definitions by name, with decoders that never throw. */
+  readonly definition: object;
+  readonly handlers: object;
+}
+
+export function createServiceBindings(context: GrpcContext): readonly ServiceBinding[] {
+  const { epochInterceptor, onFault, metrics } = context;
+  const bindService = (service: keyof typeof services, handlers: object): ServiceBinding => {
+    const entries = Object.entries(handlers) as [string, AnyHandler][];
+    const wrappedEntries = entries.map(([method, handler]) => {
+      const validatingHandler = rejectMalformed(handler, { name: `${service}/${method}`, metrics });
+      return [
+        method,
+        epochInterceptor.intercept(
+          withAuthentication(withRecovery(validatingHandler, onFault), context),
+        ),
+      ];
+    });
+    return {
+      definition: withSafeDecoders(services[service]),
+      handlers: Object.fromEntries(wrappedEntries),
+    };
+  };
+  const toStreamHandler = <Call>(startStream: StreamStarter<Call>) =>
+    createStreamHandler(context, startStream);
+  const tree = {
+    ...unaryHandlers(context, 'Tree', FAST_TREE_OPERATIONS),
+    Watch: toStreamHandler(watch),
+  };
+  const sessions = {
+    ...unaryHandlers(context, 'Sessions', SESSION_OPERATIONS),
+    Stream: toStreamHandler(SessionStream.begin),
+  };
+  const catalog = {
+    ...unaryHandlers(context, 'Catalog', CATALOG_OPERATIONS),
+    Subscribe: toStreamHandler(subscribe),
+    RegisterStream: toStreamHandler(handleRegisterStream),
+    SetState: setState(context),
+    ...createTtlHandlers(context),
+  };
+  return [
+    bindService('Tree', tree),
+    bindService('Sessions', sessions),
+    bindService('Catalog', catalog),
+    bindService('Access', unaryHandlers(context, 'Access', ACCESS_OPERATIONS)),
+    bindService('Cluster', { ...clusterHandlers(context), Backup: toStreamHandler(backup) }),
+  ];
+}
+
+/**
+ * Starts a streaming call, which then runs on its own. Returns an error if the call cannot start.
+ */
+type StreamStarter<Call> = (context: GrpcContext, call: Call) => RollcallError | undefined;
+
+/**
+ * Creates a handler for a streaming call. A client without any role is rejected, since it could do
+ * nothing with the stream.
+ */
+function createStreamHandler<Call>(context: GrpcContext, startStream: StreamStarter<Call>) {
+  return (call: Call & AnyCall): void => {
+    if (call.isOver) return;
+    call.pause();
+    authorize('anyRole', getPrincipal(call), context.service, (denial) => {
+      const error = call.isOver ? undefined : (denial ?? startStream(context, call));
+      if (error !== undefined) call.emit('error', toCallStatus(error));
+      call.resume();
+    });
+  };
+}

@@ -1,0 +1,479 @@
+/**
+ * The bidirectional gRPC stream of a client session. It receives batches of operations, and sends
+ * the responses and events of each event-loop iteration as one message. The member's core
+ * guarantees their order; this class only tracks pending requests and enforces limits. An invalid
+ * operation gets an error response; only a malformed frame closes the stream.
+ */
+import {
+  CATALOG_OPERATIONS,
+  parseInstanceFilter,
+  SESSION_REGISTRATION_OPERATIONS,
+} from '../../api/catalog-operations.js';
+import {
+  type CallerInfo,
+  type FailureDelivery,
+  getRejection,
+  type OperationRequest,
+  type Rejection,
+  type RequestHeader,
+  type ResponseBuilder,
+  type SuccessDelivery,
+  toWriteRequest,
+} from '../../api/operation.js';
+import { resolveClientAddress } from '../../api/registration.js';
+import { SESSION_STREAM_OPERATIONS } from '../../api/session-operations.js';
+import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree-operations.js';
+import { SharedFilter } from '../../catalog/shared-watch-filter.js';
+import type * as wire from '../../gen/index.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { ATTACHMENT_REQUESTS_MAX, SLOW_REQUEST_MS } from '../../model/limits.js';
+import { toErrorDetail } from '../../rpc/error-conversion.js';
+import type { Outgoing } from '../../rpc/message-types.js';
+import { toWireMs } from '../../rpc/proto-conversions.js';
+import type { Delivery, Request, Service } from '../../server/member-api.js';
+import type { GrpcContext } from './adapter-context.js';
+import { StreamFrames } from './fast-encoders.js';
+import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
+import { getPeerAddress } from './principal.js';
+import { MalformedRequest } from './recovery-interceptor.js';
+import { AttachedCall } from './stream-writer.js';
+import { tooManyCalls } from './unary-calls.js';
+import { encodeWatchResponses } from './watch-encoder.js';
+import type { ServerCall } from './wire/server-call.js';
+
+type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
+
+/** An operation that is waiting for its response. */
+interface PendingOperation extends ResponseContext {
+  readonly startedMs: number;
+  readonly request: Request | undefined;
+}
+
+export class SessionStream extends AttachedCall {
+  readonly #caller: CallerInfo;
+  /** The source address of the stream's connection. */
+  readonly #sourceAddress: string;
+  readonly #pending = new Map<number, PendingOperation>();
+  /** The instance filters of filtered watches, by watch ID. */
+  readonly #watchFilters = new Map<number, SharedFilter>();
+  readonly #frames = new StreamFrames();
+  readonly #acks = new AckValidator();
+  #operationsSinceRead = 0;
+  #lastCompletedWrites = 0;
+
+  constructor(context: GrpcContext, call: Call) {
+    super(context, call, { ordered: true, followsMembers: true });
+    const sourceAddress = getPeerAddress(call);
+    this.#sourceAddress = sourceAddress;
+    this.#caller = {
+      // Resolve the client's address lazily. It is needed only as a default session label or
+      // instance address, which most sessions never use.
+      get address() {
+        return resolveClientAddress(sourceAddress, context.service);
+      },
+      // Use no default registration time. The client must supply it, so that a retried request
+      // encodes to the same bytes.
+      registeredAt: 0,
+    };
+    call.on('data', (frame: wire.StreamRequest | MalformedRequest) => this.#onFrame(frame));
+    call.on('end', () => this.#onEnd(call.endedBy));
+  }
+
+  static begin(context: GrpcContext, call: Call): RollcallError | undefined {
+    const error = context.epochInterceptor.checkEpoch(call);
+    if (error === undefined) new SessionStream(context, call);
+    return error;
+  }
+
+  deliver(batch: readonly Delivery[]): void {
+    const now = this.context.deps.nowMs();
+    const previousPendingCount = this.#pending.size;
+    for (const delivery of batch) this.#addDelivery(delivery, now);
+    this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
+    this.#send();
+  }
+
+  #onFrame(frame: wire.StreamRequest | MalformedRequest): void {
+    try {
+      this.#receive(frame);
+    } catch (error) {
+      this.fail(this.context.onFault(error));
+    }
+  }
+
+  #receive(frame: wire.StreamRequest | MalformedRequest): void {
+    if (frame instanceof MalformedRequest) return this.fail(frame.error);
+    if (!this.#isClientReading(frame))
+      return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
+    const requests: Request[] = [];
+    const previousPendingCount = this.#pending.size;
+    const now = this.context.deps.nowMs();
+    for (const operation of frame.operations) this.#accept(operation, requests, now);
+    const error = this.#acknowledge(frame.ackedSeq);
+    if (error !== undefined) return this.fail(error);
+    if (frame.touch > 0) requests.push({ type: 'touch', number: frame.touch });
+    if (frame.calls !== undefined) requests.push({ type: 'calls', services: frame.calls.services });
+    this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
+    this.attachment.submit(requests);
+    this.#send();
+  }
+
+  #acknowledge(ackedSeq: number): RollcallError | undefined {
+    if (ackedSeq === 0) return undefined;
+    const error = this.#acks.recordAck(ackedSeq);
+    if (error === undefined) this.attachment.acknowledge(ackedSeq);
+    return error;
+  }
+
+  /**
+   * Returns false once the client has sent too many operations without reading any response. Even
+   * rejections take up buffer space, so such a client is disconnected.
+   */
+  #isClientReading({ operations }: wire.StreamRequest): boolean {
+    if (
+      this.#lastCompletedWrites !== this.writer.completedWrites ||
+      this.writer.unsentBytes() === 0
+    ) {
+      this.#lastCompletedWrites = this.writer.completedWrites;
+      this.#operationsSinceRead = 0;
+    }
+    this.#operationsSinceRead += 1 + operations.length;
+    return this.#operationsSinceRead <= STALLED_STREAM_OPERATIONS_MAX;
+  }
+
+  #accept(message: wire.StreamOperation, requests: Request[], startedMs: number): void {
+    const { id, seq, timeoutMs } = message;
+    this.#acks.recordSent(seq);
+    const name = message.operation;
+    if (name === 'unwatch') {
+      requests.push({ type: 'unwatch', watch: message.unwatch! });
+      this.#watchFilters.delete(message.unwatch!);
+      return this.#frames.add({ response: { id, done: 0 } });
+    }
+    const error = this.#checkAdmission(id);
+    if (error !== undefined) return this.#reject(id, error);
+    const operation = getOperationSpec(name);
+    const header = { id, seq, timeoutMs };
+    const request = operation.toRequest(message[name!] as never, header, this.#caller, message);
+    if (!(request instanceof RollcallError)) {
+      const { responseContext: responseState } = request;
+      this.#pending.set(id, {
+        operation,
+        startedMs,
+        responseState,
+        request,
+        validationError: undefined,
+      });
+      requests.push(request);
+    } else if (seq > 0) {
+      const rejectedFields = {
+        responseState: undefined,
+        request: undefined,
+        validationError: request,
+      };
+      this.#pending.set(id, { operation, startedMs, ...rejectedFields });
+      requests.push(toWriteRequest({ kind: 'skip' }, header) as Request);
+    } else {
+      this.context.metrics.request(operation.name, request.code, 0);
+      this.#reject(id, request);
+    }
+  }
+
+  #reject(id: number, error: RollcallError): void {
+    addError(this.#frames, id, { error, position: 0 });
+  }
+
+  #checkAdmission(id: number): RollcallError | undefined {
+    if (this.#pending.size >= ATTACHMENT_REQUESTS_MAX) return tooManyCalls();
+    if (!this.#pending.has(id)) return undefined;
+    return new RollcallError('PROTOCOL', `id ${id} is already used by a pending request`);
+  }
+
+  #addDelivery(delivery: Delivery, now: number): void {
+    switch (delivery.type) {
+      case 'outcome':
+      case 'queryResult':
+      case 'failure':
+        return this.#respond(delivery, now);
+      case 'events':
+      case 'snapshot':
+        for (const bytes of encodeWatchResponses(delivery, this.#watchFilters.get(delivery.watch)))
+          this.#frames.addWatch(delivery.watch, bytes);
+        return;
+      case 'evicted':
+        return this.fail(new RollcallError('DENIED', delivery.reason));
+      default:
+        return this.#frames.add(toStreamItem(delivery));
+    }
+  }
+
+  #respond(delivery: SuccessDelivery | FailureDelivery, now: number): void {
+    const pendingOperation = this.#pending.get(delivery.id);
+    if (pendingOperation === undefined) return;
+    this.#pending.delete(delivery.id);
+    this.#recordAttach(delivery);
+    this.#recordWatchFilter(delivery, pendingOperation);
+    const code = addResponse(this.#frames, delivery, pendingOperation, this.context.service);
+    const { metrics } = this.context;
+    const ms = now - pendingOperation.startedMs;
+    const { name: method } = pendingOperation.operation;
+    metrics.request(method, code, ms / 1000);
+    if (ms >= SLOW_REQUEST_MS)
+      metrics.slow({
+        method,
+        code,
+        ms,
+        request: pendingOperation.request,
+        from: this.#sourceAddress,
+      });
+  }
+
+  #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
+    if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') return;
+    const error = this.#acks.recordAttach(delivery.outcome.lastSeq);
+    if (error !== undefined) this.fail(error);
+  }
+
+  /**
+   * Stores the instance filter of a watch that has just started successfully, replacing that of any
+   * earlier watch with the same ID.
+   */
+  #recordWatchFilter(
+    { id, type }: SuccessDelivery | FailureDelivery,
+    { operation, responseState }: PendingOperation,
+  ): void {
+    if (operation !== WATCH || type !== 'outcome') return;
+    if (responseState === undefined) this.#watchFilters.delete(id);
+    else this.#watchFilters.set(id, responseState as SharedFilter);
+  }
+
+  #send(): void {
+    for (const frame of this.#frames.take()) this.writer.write(frame);
+  }
+
+  #onEnd(reason: 'peerClosed' | 'local'): void {
+    this.close(reason);
+    this.writer.end();
+  }
+
+  protected override close(reason: 'peerClosed' | 'local'): boolean {
+    if (!super.close(reason)) return false;
+    this.context.metrics.inFlight(-this.#pending.size);
+    this.#pending.clear();
+    return true;
+  }
+}
+
+/**
+ * Validates the sequence numbers that a session's client acknowledges. It may acknowledge only
+ * requests that it sent on this stream or that were applied before the stream attached to the
+ * session. A client that acknowledges more has mixed up its sessions, and the server would discard
+ * results that it still needs.
+ */
+export class AckValidator {
+  /**
+   * The highest request sequence number that the client has sent or that is known to be applied.
+   */
+  #seq = 0;
+  #acked = 0;
+  #isAttached = false;
+
+  recordSent(seq: number): void {
+    if (seq > this.#seq) this.#seq = seq;
+  }
+
+  recordAck(ackedSeq: number): RollcallError | undefined {
+    if (ackedSeq > this.#acked) this.#acked = ackedSeq;
+    return this.#validate();
+  }
+
+  /**
+   * Records the sequence number of the session's last applied request, which becomes known when the
+   * stream attaches to the session.
+   */
+  recordAttach(lastSeq: number): RollcallError | undefined {
+    this.#isAttached = true;
+    this.recordSent(lastSeq);
+    return this.#validate();
+  }
+
+  #validate(): RollcallError | undefined {
+    if (!this.#isAttached || this.#acked <= this.#seq + 1) return undefined;
+    const text = `the client acknowledged results below seq ${this.#acked}, but the last seq was ${this.#seq}`;
+    return new RollcallError('PROTOCOL', text);
+  }
+}
+
+interface OperationSpec<Message> {
+  /**
+   * Converts the message to a service request. `envelope` is the StreamOperation that contained it.
+   */
+  readonly toRequest: (
+    message: Message,
+    frame: RequestHeader,
+    caller: CallerInfo,
+    envelope: wire.StreamOperation,
+  ) => OperationRequest | RollcallError;
+  readonly toResponse?: ResponseBuilder<unknown>;
+  /**
+   * The field of the response message that carries this operation's result. If omitted, the
+   * response only confirms completion.
+   */
+  readonly field?: keyof wire.OperationResponse;
+}
+
+interface StreamOperationSpec extends OperationSpec<never> {
+  /** The method name used in metrics. */
+  readonly name: string;
+}
+
+/** The operations that become service requests. The stream handles `unwatch` itself. */
+type OperationName = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch'>;
+
+const OPERATIONS: {
+  readonly [Key in OperationName]: OperationSpec<NonNullable<wire.StreamOperation[Key]>>;
+} = {
+  open: { ...SESSION_STREAM_OPERATIONS.open, field: 'open' },
+  attach: { ...SESSION_STREAM_OPERATIONS.attach, field: 'open' },
+  close: { toRequest: (_, header) => toWriteRequest({ kind: 'closeSession' }, header) },
+  skip: { toRequest: (_, header) => toWriteRequest({ kind: 'skip' }, header) },
+  create: { ...TREE_OPERATIONS.Create, field: 'create' },
+  set: { ...TREE_OPERATIONS.Set, field: 'set' },
+  delete: { ...TREE_OPERATIONS.Delete, field: 'delete' },
+  transact: { ...TREE_OPERATIONS.Transact, field: 'transact' },
+  get: { ...TREE_OPERATIONS.Get, field: 'get' },
+  list: { ...TREE_OPERATIONS.List, field: 'list' },
+  getAcl: { ...TREE_OPERATIONS.GetAcl, field: 'getAcl' },
+  setAcl: { ...TREE_OPERATIONS.SetAcl, field: 'set' },
+  history: { ...TREE_OPERATIONS.History, field: 'history' },
+  watch: { toRequest: watch },
+  services: { ...CATALOG_OPERATIONS.Services, field: 'services' },
+  instances: { ...CATALOG_OPERATIONS.Instances, field: 'instances' },
+  register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
+  updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
+  deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
+};
+
+/** Builds a watch request, and attaches the filter that its events must pass. */
+function watch(
+  message: wire.WatchRequest,
+  header: RequestHeader,
+  _: CallerInfo,
+  { watchFilter }: wire.StreamOperation,
+): OperationRequest | RollcallError {
+  const filter = parseInstanceFilter(watchFilter);
+  if (filter instanceof RollcallError) return filter;
+  const request = toWatchRequest(message, header);
+  if (request instanceof RollcallError || filter === undefined) return request;
+  return { ...request, responseContext: new SharedFilter(filter) };
+}
+
+const operationsByName = new Map<string | undefined, StreamOperationSpec>(
+  Object.entries(OPERATIONS).map(([name, spec]) => {
+    return [name, { ...spec, name: `Stream/${name}` } as StreamOperationSpec];
+  }),
+);
+
+const UNKNOWN_OPERATION: StreamOperationSpec = {
+  name: 'Stream/none',
+  toRequest: () =>
+    invalidArgument('the operation is missing, or needs a newer version than this member runs'),
+};
+
+export function getOperationSpec(name: wire.StreamOperation['operation']): StreamOperationSpec {
+  return operationsByName.get(name) ?? UNKNOWN_OPERATION;
+}
+
+const WATCH = getOperationSpec('watch');
+
+/** The state needed to build the response to a pending operation. */
+export interface ResponseContext {
+  readonly operation: StreamOperationSpec;
+  readonly responseState: unknown;
+  /**
+   * The error to respond with if the operation was invalid. A no-op command is still written in its
+   * place, so that the session's sequence numbers have no gap.
+   */
+  readonly validationError: RollcallError | undefined;
+}
+
+type Item = Outgoing<wire.StreamItem>;
+
+/**
+ * Encodes frequent responses by hand, producing the same bytes as protobuf.js much faster. Returns
+ * false for any other response.
+ */
+function addFastResponse(
+  frames: StreamFrames,
+  delivery: SuccessDelivery | FailureDelivery,
+  responseState: unknown,
+): boolean {
+  if (delivery.type === 'outcome') {
+    const { id, outcome, revision } = delivery;
+    // Skip the fast encoder for an instance update (a `set` outcome with response state), because
+    // its response also includes the drain wait time.
+    if (outcome.type === 'set' && responseState !== undefined) return false;
+    if (outcome.type === 'set') frames.addSet(id, outcome, revision);
+    else if (outcome.type === 'created') frames.addCreated(id, outcome, revision);
+    else if (outcome.type === 'deleted') frames.addDeleted(id, revision);
+    else return false;
+    return true;
+  }
+  if (delivery.type !== 'queryResult' || delivery.result.type !== 'node') return false;
+  frames.addNode(delivery.id, delivery.result.node, delivery.revision);
+  return true;
+}
+
+/** Adds the response to an operation, and returns its result code for metrics. */
+function addResponse(
+  frames: StreamFrames,
+  delivery: SuccessDelivery | FailureDelivery,
+  { operation, responseState, validationError }: ResponseContext,
+  service: Service,
+): string {
+  if (validationError === undefined && addFastResponse(frames, delivery, responseState))
+    return 'OK';
+  const isSkip = validationError !== undefined && delivery.type !== 'failure';
+  const rejection = isSkip ? { error: validationError, position: 0 } : getRejection(delivery);
+  if (rejection !== undefined) return addError(frames, delivery.id, rejection);
+  const { id, revision } = delivery as SuccessDelivery;
+  const response = operation.toResponse?.(
+    delivery as SuccessDelivery,
+    responseState as never,
+    service,
+  );
+  if (response instanceof RollcallError)
+    return addError(frames, id, { error: response, position: 0 });
+  if (response === undefined) frames.add({ response: { id, done: revision } });
+  else frames.add({ response: { id, [operation.field!]: response } });
+  return 'OK';
+}
+
+function addError(frames: StreamFrames, id: number, { error, position }: Rejection): string {
+  frames.add({ response: { id, error: toErrorDetail(error, position) } });
+  return error.code;
+}
+
+type Notice = Exclude<
+  Delivery,
+  { readonly type: 'outcome' | 'queryResult' | 'failure' | 'events' | 'snapshot' }
+>;
+
+function toStreamItem(notice: Notice): Item {
+  switch (notice.type) {
+    case 'touched':
+      return { touched: notice.number };
+    case 'bookmark':
+      return { bookmark: notice.revision };
+    case 'stale':
+      return { stale: { ageMs: toWireMs(notice.ageMs) } };
+    case 'live':
+      return { live: notice.revision };
+    case 'sessionEnded':
+      return { ended: { cause: notice.cause } };
+    case 'members':
+      return { members: { addresses: notice.addresses } };
+    default:
+      return { progress: true };
+  }
+}

@@ -1,0 +1,329 @@
+/**
+ * REST handlers that expose tree nodes as raw values. A value's ETag is the revision that wrote it,
+ * so that a client can make a write conditional on the value it has read.
+ */
+import { isUtf8 } from 'node:buffer';
+import type { LocalClient } from '../../../api/local-client.js';
+import { TREE_OPERATIONS } from '../../../api/tree-operations.js';
+import type * as wire from '../../../gen/index.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../../model/errors.js';
+import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
+import { parentPath, ROOT, validatePath } from '../../../model/path.js';
+import type { Outgoing } from '../../../rpc/message-types.js';
+import { fromJson, toJson } from '../../../rpc/proto-json.js';
+import { codec } from '../../../rpc/service-definitions.js';
+import { send, sendJson } from '../response-writer.js';
+import { streamValue } from './node-stream.js';
+import {
+  parseWriteCondition,
+  type Request,
+  type RequestParams,
+  readBodyBytes,
+  toEtag,
+  type WriteCondition,
+} from './request-params.js';
+import { type RouteDeps, withRequestClient } from './route-builders.js';
+import { wantsEventStream } from './sse-format.js';
+
+export async function readValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
+  const { list, history, at, watch: _, ...page } = query;
+  if (wantsEventStream(c, query)) {
+    const { watch, recursive, ...otherParams } = query;
+    if (Object.keys(otherParams).length === 0)
+      return streamValue(c, deps, { path, isSubtree: recursive === true });
+    throw invalidArgument('watch can only be combined with recursive');
+  }
+  if ([list, history, at !== undefined].filter((isSet) => isSet === true).length > 1)
+    throw invalidArgument('use only one of list, history and at');
+  return withRequestClient(c, deps, async (localClient) => {
+    if (list === true) {
+      const listRequest = fromJson('ListRequest', { path, ...page });
+      return sendJson(
+        c,
+        toJson('ListResponse', await localClient.run(TREE_OPERATIONS.List, listRequest)),
+      );
+    }
+    if (Object.keys(page).length > 0)
+      throw invalidArgument(`${Object.keys(page).join(', ')} can only be used with list=true`);
+    if (history === true)
+      return sendJson(c, toJson('HistoryResponse', await readHistory(path, localClient)));
+    return at === undefined
+      ? sendCurrentValue(c, path, localClient)
+      : sendValueAtRevision(c, { path, at }, localClient);
+  });
+}
+
+async function sendCurrentValue(
+  c: Request,
+  path: string,
+  localClient: LocalClient,
+): Promise<Response> {
+  const { node } = await localClient.run(
+    TREE_OPERATIONS.Get,
+    createMessage('GetRequest', { path }),
+  );
+  if (node === undefined) throw new RollcallError('NO_NODE', `${path} does not exist`);
+  return sendValue(c, node.data!, node.stat!.modifyRevision!);
+}
+
+async function sendValueAtRevision(
+  c: Request,
+  { path, at }: { readonly path: string; readonly at: unknown },
+  localClient: LocalClient,
+): Promise<Response> {
+  const { values = [] } = await readHistory(path, localClient);
+  const entry = values.find(({ revision }) => revision === at);
+  if (entry !== undefined) return sendValue(c, entry.data!, entry.revision!);
+  const text = `no value written to ${path} at revision ${at} is retained: see ?history=true`;
+  throw new RollcallError('NO_NODE', text);
+}
+
+function readHistory(
+  path: string,
+  localClient: LocalClient,
+): Promise<Outgoing<wire.HistoryResponse>> {
+  return localClient.run(TREE_OPERATIONS.History, createMessage('HistoryRequest', { path }));
+}
+
+/**
+ * Responds with a node's value. The headers prevent stored content from executing in a browser
+ * (XSS).
+ */
+function sendValue(c: Request, data: Uint8Array, revision: number): Promise<Response> {
+  const etag = toEtag(revision);
+  const headers = {
+    etag,
+    'cache-control': 'no-cache',
+    'content-type': isUtf8(data) ? 'text/plain; charset=utf-8' : 'application/octet-stream',
+    'content-security-policy': "default-src 'none'; sandbox",
+    'x-content-type-options': 'nosniff',
+  };
+  if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
+  return send(c, data, headers);
+}
+
+export async function writeValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
+  const condition = parseWriteCondition(c);
+  const data = await readBodyBytes(c, NODE_DATA_BYTES_MAX);
+  const writeOptions = {
+    path,
+    data,
+    condition,
+    auditInfo: parseAuditInfo(query),
+    createParents: query.parents === true,
+  };
+  const stat = await withRequestClient(c, deps, (localClient) => write(localClient, writeOptions));
+  const { version, modifyRevision: revision } = stat;
+  return sendJson(c, { path, version, revision }, { etag: toEtag(revision!) });
+}
+
+interface WriteOptions {
+  readonly path: string;
+  readonly data: Uint8Array;
+  readonly condition: WriteCondition;
+  readonly auditInfo: WriteAuditInfo;
+  /** Whether to create missing ancestors. */
+  readonly createParents: boolean;
+}
+
+/** The actor and reason recorded in the node's value history. */
+interface WriteAuditInfo {
+  readonly actor: string;
+  readonly reason: string;
+}
+
+function parseAuditInfo({ actor = '', reason = '' }: RequestParams): WriteAuditInfo {
+  return { actor: actor as string, reason: reason as string };
+}
+
+/** Maximum attempts for a write that races with another client creating or deleting the node. */
+const ATTEMPTS_MAX = 4;
+
+async function write(
+  localClient: LocalClient,
+  writeOptions: WriteOptions,
+): Promise<Outgoing<wire.Stat>> {
+  const { condition } = writeOptions;
+  if (condition === 'none') return create(localClient, writeOptions);
+  if (condition !== 'any') return set(localClient, writeOptions);
+  for (let attempt = 1; ; attempt++) {
+    const updatedStat = await set(localClient, writeOptions).catch(ignoreErrorCode('NO_NODE'));
+    if (updatedStat !== undefined) return updatedStat;
+    const isLastAttempt = attempt === ATTEMPTS_MAX;
+    const createdStat = await create(localClient, writeOptions).catch((error) =>
+      isLastAttempt ? Promise.reject(error) : ignoreErrorCode('NODE_EXISTS')(error),
+    );
+    if (createdStat !== undefined) return createdStat;
+  }
+}
+
+function ignoreErrorCode(code: 'NO_NODE' | 'NODE_EXISTS'): (error: unknown) => undefined {
+  return (error) => {
+    if (!isRollcallError(error, code)) throw error;
+  };
+}
+
+async function set(
+  localClient: LocalClient,
+  { path, data, condition, auditInfo }: WriteOptions,
+): Promise<Outgoing<wire.Stat>> {
+  const operations = [{ set: { path, data } }];
+  const { results } = await transact(localClient, { path, condition, auditInfo, operations });
+  return results![0]!.set!.stat!;
+}
+
+async function create(
+  localClient: LocalClient,
+  writeOptions: WriteOptions,
+): Promise<Outgoing<wire.Stat>> {
+  const { path, data, auditInfo, createParents } = writeOptions;
+  let missingAncestors = createParents ? await findMissingAncestors(path, localClient) : [];
+  for (let conflicts = 0; ; ) {
+    const operations = [
+      ...missingAncestors.map((ancestor) => ({ create: { path: ancestor } })),
+      { create: { path, data } },
+    ];
+    try {
+      const { results } = await transact(localClient, {
+        path,
+        condition: 'any',
+        auditInfo,
+        operations,
+      });
+      return results!.at(-1)!.create!.stat!;
+    } catch (error) {
+      const ancestor = parentPath(missingAncestors[0] ?? path);
+      if (createParents && isRollcallError(error, 'NO_PARENT') && ancestor !== undefined) {
+        missingAncestors = [ancestor, ...missingAncestors];
+        continue;
+      }
+      const isAncestorConflict =
+        isRollcallError(error, 'NODE_EXISTS') && error.position !== missingAncestors.length;
+      if (!isAncestorConflict || missingAncestors.length === 0 || ++conflicts === ATTEMPTS_MAX)
+        throw error;
+      missingAncestors = await findMissingAncestors(path, localClient);
+    }
+  }
+}
+
+/**
+ * Returns the ancestors of the path that do not exist yet, from the top down. An ancestor that the
+ * client may not read is assumed to exist.
+ */
+async function findMissingAncestors(
+  path: string,
+  localClient: LocalClient,
+): Promise<readonly string[]> {
+  const missingAncestors: string[] = [];
+  for (let ancestor = parentPath(path); ancestor !== undefined; ancestor = parentPath(ancestor)) {
+    const isMissing = await localClient
+      .run(TREE_OPERATIONS.Get, createMessage('GetRequest', { path: ancestor }))
+      .then(
+        ({ node }) => node === undefined,
+        (error) => (isRollcallError(error, 'DENIED') ? false : Promise.reject(error)),
+      );
+    if (!isMissing) break;
+    missingAncestors.unshift(ancestor);
+  }
+  return missingAncestors;
+}
+
+interface TransactOptions {
+  readonly path: string;
+  readonly condition: WriteCondition;
+  readonly auditInfo: WriteAuditInfo;
+  readonly operations: Outgoing<wire.TransactRequest>['operations'];
+}
+
+async function transact(
+  localClient: LocalClient,
+  { path, condition, auditInfo, operations }: TransactOptions,
+): Promise<Outgoing<wire.TransactResponse>> {
+  const guards = typeof condition === 'number' ? [{ path, modifyRevision: condition }] : [];
+  const message = createMessage('TransactRequest', { guards, operations, ...auditInfo });
+  try {
+    return await localClient.run(TREE_OPERATIONS.Transact, message);
+  } catch (error) {
+    if (!isRollcallError(error, 'GUARD_FAILED')) throw error;
+    const text = `${path} has changed since revision ${condition}: read it again`;
+    throw new RollcallError('BAD_VERSION', text);
+  }
+}
+
+export async function deleteValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
+  const [condition, auditInfo, isRecursive] = [
+    parseWriteCondition(c),
+    parseAuditInfo(query),
+    query.recursive === true,
+  ];
+  if (condition === 'none')
+    throw invalidArgument('if-none-match: * is only for values that do not exist yet');
+  if (isRecursive && typeof condition === 'number')
+    throw invalidArgument('if-match cannot be combined with recursive');
+  return withRequestClient(c, deps, async (localClient) => {
+    if (!isRecursive) {
+      const operations = [{ delete: { path } }];
+      const { revision } = await transact(localClient, { path, condition, auditInfo, operations });
+      return sendJson(c, toJson('DeleteResponse', { revision, nodes: 1 }));
+    }
+    const message = createMessage('DeleteRequest', { path, recursive: true, ...auditInfo });
+    return sendJson(
+      c,
+      toJson('DeleteResponse', await localClient.run(TREE_OPERATIONS.Delete, message)),
+    );
+  });
+}
+
+/**
+ * Validates a message and fills in its defaults by encoding and decoding it, as if it had come over
+ * the wire. Throws INVALID_ARGUMENT.
+ */
+function createMessage<Name extends keyof wire.Messages & string>(
+  name: Name,
+  message: Outgoing<wire.Messages[Name]>,
+): wire.Messages[Name] {
+  const { encode, decode, validate } = codec(name);
+  const validationError = validate(message);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  return decode(encode(message));
+}
+
+const NODES_URL_PREFIX = '/api/v1/nodes';
+
+/**
+ * Returns the node path that follows /api/v1/nodes in the URL. Its segments may be percent-encoded,
+ * but not the slashes between them.
+ */
+function parseNodePath(c: Request): string {
+  const encodedPath = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);
+  const names = encodedPath.split('/').map(decodeSegment);
+  if (names.some((name) => name.includes('/')))
+    throw invalidArgument('a path segment must not contain /');
+  const path = names.join('/') || ROOT;
+  const validationError = validatePath(path);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  return path;
+}
+
+function decodeSegment(name: string): string {
+  try {
+    return decodeURIComponent(name);
+  } catch {
+    throw invalidArgument(`path segment "${name}" is not valid percent-encoding: URL-encode it`);
+  }
+}

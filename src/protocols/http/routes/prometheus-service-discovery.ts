@@ -1,0 +1,126 @@
+/**
+ * Serves instances in the format of Prometheus HTTP service discovery (http_sd_configs). Prometheus
+ * keeps its targets on any error and drops them on an empty list. It rejects the whole response if
+ * one label value is not a string or one field is unknown.
+ */
+import { withoutReservedTags } from '../../../catalog/reserved-tags.js';
+import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
+import { parseSplit } from '../../../catalog/traffic-split.js';
+import type { Time } from '../../../lib/environment.js';
+import { formatHostPort } from '../../../lib/net/address.js';
+import type { Instance } from '../../../model/instance.js';
+import type { Split } from '../../../model/split.js';
+import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
+import { send } from '../response-writer.js';
+import { getPrincipal, type Request, type RequestParams } from './request-params.js';
+import type { RouteDeps } from './route-builders.js';
+
+export const TARGETS_SCHEMA: JsonSchema = {
+  type: 'array',
+  items: objectSchema({
+    targets: { type: 'array', items: { type: 'string' }, description: 'a single HOST:PORT' },
+    labels: {
+      type: 'object',
+      additionalProperties: { type: 'string' },
+      description: '__meta_rollcall_service, _id, _state, _zone, _tag_NAME and more',
+    },
+  }),
+};
+
+const bodies = new BodyCache();
+/**
+ * Cache of each instance's serialized scrape target. The effective weight is stored with it,
+ * because that weight depends on the other instances and can change on its own.
+ */
+const targetCache = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
+/**
+ * Wait options that read the catalog immediately without recording a poll. Prometheus sends no
+ * application traffic to instances, so a draining instance need not wait for it.
+ */
+const NO_WAIT = { after: 0, waitMs: 0 };
+
+/**
+ * Lists all instances as scrape targets, including those that are draining or down, whose metrics
+ * matter most.
+ */
+export async function listTargets(
+  c: Request,
+  { catalogCache, context }: RouteDeps,
+  { service }: RequestParams,
+): Promise<Response> {
+  const lines: (string | Buffer)[] = [];
+  for (const target of await readServices(c, catalogCache, service as string | undefined)) {
+    if (target.instances.length === 0) continue;
+    lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
+  }
+  const headers = { 'content-type': 'application/json', 'cache-control': 'no-cache' };
+  return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
+}
+
+interface Service {
+  readonly instances: readonly Instance[];
+  readonly split: Split | undefined;
+}
+
+async function readServices(
+  c: Request,
+  catalogCache: RouteDeps['catalogCache'],
+  name?: string,
+): Promise<Service[]> {
+  if (name !== undefined) {
+    const { instances, settings } = await catalogCache.waitForChange(
+      name,
+      getPrincipal(c),
+      NO_WAIT,
+    );
+    return [{ instances, split: parseSplit(settings) }];
+  }
+  const { services, splits } = await catalogCache.waitForAnyChange(getPrincipal(c), NO_WAIT);
+  return [...services].map(([service, instances]) => ({ instances, split: splits.get(service) }));
+}
+
+function encodeTargets({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
+  return bodies.get(instances, JSON.stringify(split ?? null), () => {
+    const routedInstances = effectiveInstances(instances, split, { includeIdle: true });
+    const serialize = ([i, routedInstance]: [number, Instance]) =>
+      serializeTarget(instances[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
+    return encodeInSlices(joinLazily(routedInstances.entries(), serialize, ',\n'), time);
+  });
+}
+
+function serializeTarget(instance: Instance, effectiveWeight: number): string {
+  const cachedTarget = targetCache.get(instance);
+  if (cachedTarget?.weight === effectiveWeight) return cachedTarget.text;
+  const { address, port, ports } = instance;
+  const targets = [formatHostPort(address, ports.metrics ?? port)];
+  const text = JSON.stringify({ targets, labels: buildLabels(instance, effectiveWeight) });
+  targetCache.set(instance, { weight: effectiveWeight, text });
+  return text;
+}
+
+/**
+ * Builds a target's labels. Prometheus drops `__meta_` labels unless a relabeling rule copies them,
+ * so no series gets an unwanted label.
+ */
+function buildLabels(
+  instance: Instance,
+  effectiveWeight: number,
+): Readonly<Record<string, string>> {
+  const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
+  const fields = { service, id, address, port, url, protocol, zone, state, weight };
+  const labels = [
+    ...Object.entries(fields),
+    ['effective_weight', effectiveWeight] as const,
+    ['suspect', instance.suspect === true] as const,
+    ...Object.entries(withoutReservedTags(tags)).map(
+      ([name, value]) => [`tag_${name}`, value] as const,
+    ),
+    ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
+  ];
+  return Object.fromEntries(
+    labels.map(([name, value]) => {
+      return [`__meta_rollcall_${name.replaceAll(/[^a-zA-Z0-9_]/g, '_')}`, String(value)];
+    }),
+  );
+}

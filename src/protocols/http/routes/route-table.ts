@@ -1,0 +1,365 @@
+/**
+ * The route table for /api/v1. The router, the OpenAPI document and the route listing are all
+ * derived from it.
+ */
+
+import { CATALOG_OPERATIONS } from '../../../api/catalog-operations.js';
+import { CLUSTER_OPERATIONS } from '../../../api/cluster-operations.js';
+import { MEMBER_OPERATIONS } from '../../../api/member-operations.js';
+import { SESSION_OPERATIONS } from '../../../api/session-operations.js';
+import { invalidArgument } from '../../../model/errors.js';
+import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+import {
+  explainDepartures,
+  pickInstance,
+  readService,
+  registerInstance,
+  removeInstance,
+} from './instance-handlers.js';
+import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';
+import { deleteValue, readValue, writeValue } from './node-handlers.js';
+import { listTargets, TARGETS_SCHEMA } from './prometheus-service-discovery.js';
+import { type RequestParams, readDuration } from './request-params.js';
+import { memberRoute, operationRoute, type Route, type RouteDeps } from './route-builders.js';
+import { readSettings, writeSettings } from './service-settings-handlers.js';
+
+const stringParam = (description: string): JsonSchema => ({ type: 'string', description });
+const booleanParam = (description: string): JsonSchema => ({ type: 'boolean', description });
+const stringListParam = (description: string): JsonSchema => ({
+  type: 'array',
+  items: { type: 'string' },
+  description,
+});
+const integerParam = (description: string): JsonSchema => ({
+  type: 'integer',
+  minimum: 0,
+  maximum: Number.MAX_SAFE_INTEGER,
+  description,
+});
+
+const AUDIT_PARAMS = {
+  reason: stringParam('reason, for the audit log'),
+  actor: stringParam('actor, for the audit log'),
+};
+const FILTER = {
+  state: stringListParam('STARTING, UP, DRAINING or DOWN'),
+  zone: stringParam('only instances in this zone'),
+  tag: stringListParam('NAME=VALUE; if repeated, all must match'),
+};
+const WATCH = booleanParam('stream server-sent events, like accept: text/event-stream');
+const OVERRIDE_DURATION = stringParam(
+  'expires after this duration, such as 1h; otherwise it remains until removed',
+);
+
+function convertForToUntil(params: RequestParams, { context }: RouteDeps): RequestParams {
+  const { for: _, ...otherParams } = params;
+  const forMs = readDuration(params, 'for');
+  if (forMs === undefined) return otherParams;
+  if (params.until !== undefined) throw invalidArgument('specify either for or until, not both');
+  return { ...otherParams, until: Math.floor(context.deps.wallMs()) + forMs };
+}
+
+const LAST_ID = stringParam('id of the last event received; the stream resumes after it');
+const RESUME_HEADERS = {
+  'last-event-id': LAST_ID,
+  'if-none-match': stringParam('etag of your cached response'),
+};
+const IF_MATCH_HEADER = {
+  'if-match': stringParam('etag of a previous read; the write fails if it has changed'),
+};
+const EVENT_STREAM_MEDIA = ['text/event-stream'];
+
+const INSTANCE_LIST_SCHEMA: JsonSchema = objectSchema({
+  instances: {
+    type: 'array',
+    items: { $ref: '#/components/schemas/Instance' },
+    description: 'in registration order',
+  },
+  revision: integerParam('the list includes all changes up to this revision'),
+  changed: integerParam('revision of the last change; pass it as ?after= to wait for the next'),
+  clusterEpoch: stringParam('the cluster epoch that these revisions belong to'),
+});
+
+const DEPARTURES_SCHEMA: JsonSchema = objectSchema({
+  departures: {
+    type: 'array',
+    items: {
+      $ref: '#/components/schemas/Departure',
+      properties: {
+        text: stringParam('the reason as a sentence'),
+        hint: stringParam('suggested action'),
+      },
+    },
+    description: 'oldest first',
+  },
+  revision: integerParam('the revision at which the list was read'),
+});
+
+const SERVICE_ROUTES: readonly Route[] = [
+  operationRoute('GET /services', 'all services, and the states of their instances', {
+    rpc: 'Services',
+    query: ['after', 'limit'],
+    operation: CATALOG_OPERATIONS.Services,
+  }),
+  {
+    verb: 'GET',
+    path: '/services/{service}',
+    response: INSTANCE_LIST_SCHEMA,
+    media: EVENT_STREAM_MEDIA,
+    headers: RESUME_HEADERS,
+    summary: 'the instances of a service; ?after=N&wait=30s waits for a change',
+    parameters: {
+      ...FILTER,
+      after: integerParam('`changed` from the last response'),
+      wait: stringParam('how long to wait for a change, such as 30s'),
+      watch: WATCH,
+    },
+    handle: readService,
+  },
+  {
+    verb: 'GET',
+    path: '/services/{service}/pick',
+    response: 'Instance',
+    summary: 'one instance that is UP, by weight; accept: text/plain returns its URL',
+    parameters: {
+      zone: FILTER.zone,
+      tag: FILTER.tag,
+      key: stringParam(
+        'routing key, such as a user ID; it sticks to one version during a traffic split',
+      ),
+    },
+    media: ['text/plain'],
+    handle: pickInstance,
+  },
+  {
+    verb: 'GET',
+    path: '/services/{service}/why',
+    response: DEPARTURES_SCHEMA,
+    summary: 'departed instances and their reasons; ?id=ID for one instance',
+    parameters: { id: stringParam('instance ID (default: all instances)') },
+    handle: explainDepartures,
+  },
+  {
+    verb: 'GET',
+    path: '/services/{service}/settings',
+    response: 'ServiceSettings',
+    summary: 'the settings of a service, shared by all its callers',
+    parameters: {},
+    handle: readSettings,
+  },
+  {
+    verb: 'PUT',
+    path: '/services/{service}/settings',
+    body: 'ServiceSettings',
+    response: 'ServiceSettings',
+    parameters: AUDIT_PARAMS,
+    headers: IF_MATCH_HEADER,
+    handle: writeSettings,
+    summary: 'replaces the settings; with `revision`, only if they are unchanged',
+  },
+  {
+    verb: 'PUT',
+    path: '/services/{service}/instances/{id}',
+    body: 'RegisterTtlRequest',
+    response: 'RegisterTtlResponse',
+    summary: 'registers an instance; repeat before its ttl expires',
+    parameters: {
+      ttl: stringParam(
+        'how long the instance stays registered without another request, such as 15s',
+      ),
+    },
+    handle: registerInstance,
+  },
+  {
+    verb: 'DELETE',
+    path: '/services/{service}/instances/{id}',
+    response: 'DeregisterTtlResponse',
+    summary: 'deregisters your own instance, or any instance with ?reason=',
+    parameters: {
+      ...AUDIT_PARAMS,
+      address: stringParam('only if the instance is registered with this address'),
+      port: integerParam('only if the instance is registered with this port'),
+    },
+    handle: removeInstance,
+  },
+  operationRoute(
+    'PUT /services/{service}/instances/{id}/override',
+    'drains an instance, or blocks its registration',
+    {
+      rpc: 'SetOverride',
+      query: ['action', 'actor', 'reason'],
+      extraParams: { for: OVERRIDE_DURATION },
+      mapParams: convertForToUntil,
+      operation: CATALOG_OPERATIONS.SetOverride,
+    },
+  ),
+  operationRoute(
+    'DELETE /services/{service}/instances/{id}/override',
+    'removes the override of an instance',
+    {
+      rpc: 'DeleteOverride',
+      query: ['actor', 'reason'],
+      operation: CATALOG_OPERATIONS.DeleteOverride,
+    },
+  ),
+  operationRoute('GET /overrides', 'instances that are drained or blocked', {
+    rpc: 'Overrides',
+    query: ['service', 'after', 'limit'],
+    operation: CATALOG_OPERATIONS.Overrides,
+  }),
+];
+
+const PROMETHEUS_ROUTES: readonly Route[] = [
+  {
+    verb: 'GET',
+    path: '/prometheus',
+    response: TARGETS_SCHEMA,
+    handle: listTargets,
+    summary: 'all instances for http_sd_configs; ?service=NAME for one service',
+    parameters: { service: stringParam('service name (default: all services)') },
+  },
+];
+
+const WRITE_RESULT_SCHEMA: JsonSchema = objectSchema({
+  path: stringParam('path of the node'),
+  version: integerParam('incremented by each write'),
+  revision: integerParam('revision of the write, which is the ETag of the value'),
+});
+
+const NODE_ROUTES: readonly Route[] = [
+  {
+    verb: 'GET',
+    path: '/nodes/{path}',
+    isPrivate: true,
+    summary: "a node's value; ?list=true for its children, ?history=true for earlier values",
+    parameters: {
+      at: integerParam('return the value written at this revision'),
+      history: booleanParam('return the current and earlier values, newest first'),
+      list: booleanParam('list the children of the node'),
+      recursive: booleanParam('with list or watch: include the whole subtree'),
+      after: stringParam('with list: `nextAfter` from the previous page'),
+      limit: integerParam('with list: maximum number of nodes'),
+      withData: booleanParam('with list: include the values'),
+      watch: WATCH,
+    },
+    response: {
+      anyOf: [
+        { $ref: '#/components/schemas/ListResponse' },
+        { $ref: '#/components/schemas/HistoryResponse' },
+      ],
+    },
+    media: ['text/plain', 'application/octet-stream', ...EVENT_STREAM_MEDIA],
+    headers: RESUME_HEADERS,
+    handle: readValue,
+  },
+  {
+    verb: 'PUT',
+    path: '/nodes/{path}',
+    response: WRITE_RESULT_SCHEMA,
+    handle: writeValue,
+    body: 'bytes',
+    headers: {
+      ...IF_MATCH_HEADER,
+      'if-none-match': stringParam('*: write only if the node does not exist'),
+    },
+    summary: 'writes the body as the value; with If-Match, only if it is unchanged',
+    parameters: { ...AUDIT_PARAMS, parents: booleanParam('creates missing parents') },
+  },
+  {
+    verb: 'DELETE',
+    path: '/nodes/{path}',
+    response: 'DeleteResponse',
+    handle: deleteValue,
+    headers: IF_MATCH_HEADER,
+    summary: 'deletes a node; ?recursive=true deletes its subtree too',
+    parameters: { ...AUDIT_PARAMS, recursive: booleanParam('delete the whole subtree') },
+  },
+];
+
+/** A relative time range, which is easier to type than `since` in Unix milliseconds. */
+const LAST_DURATION = stringParam('only events within this duration, such as 15m');
+
+function convertLastToSince(params: RequestParams, { context }: RouteDeps): RequestParams {
+  const { last: _, ...otherParams } = params;
+  const lastMs = readDuration(params, 'last');
+  return lastMs === undefined
+    ? otherParams
+    : { ...otherParams, since: Math.max(0, Math.floor(context.deps.wallMs()) - lastMs) };
+}
+
+const ACTIVITY_ROUTES: readonly Route[] = [
+  memberRoute('GET /events', 'recent cluster events; ?last=15m for the last 15 minutes', {
+    rpc: 'Events',
+    query: ['since', 'instance'],
+    extraParams: { last: LAST_DURATION },
+    mapParams: convertLastToSince,
+    memberOperation: MEMBER_OPERATIONS.Events,
+  }),
+  operationRoute('GET /audit', 'the audit log of operator actions, newest first', {
+    rpc: 'Audit',
+    query: ['before', 'limit', 'values'],
+    operation: CLUSTER_OPERATIONS.Audit,
+  }),
+  memberRoute('GET /callers', 'clients that watch services through this member', {
+    rpc: 'Callers',
+    query: ['service', 'limit'],
+    memberOperation: MEMBER_OPERATIONS.Callers,
+  }),
+  memberRoute(
+    'GET /calls',
+    'call statistics for the last 15 minutes, or ?minutes=N; ?service=NAME',
+    {
+      rpc: 'Calls',
+      query: ['service', 'minutes', 'localOnly'],
+      memberOperation: MEMBER_OPERATIONS.Calls,
+    },
+  ),
+];
+
+const OPERATOR_ROUTES: readonly Route[] = [
+  {
+    verb: 'GET',
+    path: '/locks',
+    summary: 'all locks, with their holders and number of waiters',
+    response: LOCKS_SCHEMA,
+    parameters: { after: stringParam('`nextAfter` from the previous page') },
+    isPrivate: true,
+    handle: listLocks,
+  },
+  operationRoute('GET /sessions', 'client sessions, oldest first', {
+    rpc: 'ListSessions',
+    query: ['after', 'limit'],
+    operation: SESSION_OPERATIONS.List,
+  }),
+  operationRoute('GET /sessions/{session}', 'one session, with its nodes', {
+    rpc: 'GetSession',
+    query: ['after', 'limit'],
+    operation: SESSION_OPERATIONS.Get,
+  }),
+  operationRoute('DELETE /sessions/{session}', 'revokes a session and deregisters its instances', {
+    rpc: 'RevokeSession',
+    query: ['actor', 'reason'],
+    operation: SESSION_OPERATIONS.Revoke,
+  }),
+  memberRoute('GET /status', 'the status of the responding member', {
+    rpc: 'Status',
+    memberOperation: MEMBER_OPERATIONS.Status,
+  }),
+  memberRoute('GET /members', 'all members, as the responding member sees them', {
+    rpc: 'Members',
+    memberOperation: MEMBER_OPERATIONS.Members,
+  }),
+];
+
+export const ROUTES: readonly Route[] = [
+  ...SERVICE_ROUTES,
+  ...PROMETHEUS_ROUTES,
+  ...NODE_ROUTES,
+  ...ACTIVITY_ROUTES,
+  ...OPERATOR_ROUTES,
+];
+
+/** A plain-text listing of the routes, one per line. */
+export const ROUTES_TEXT = ROUTES.map(({ verb, path, summary }) => {
+  return `${verb.padEnd(6)} /api/v1${path.padEnd(42)} ${summary}\n`;
+}).join('');

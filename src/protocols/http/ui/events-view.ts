@@ -1,0 +1,169 @@
+/** Builds the web UI's list of recent events, worded as in `rollcall events`. */
+
+import {
+  annotateSurvivors,
+  describeAuditSubject,
+  describeEvent,
+  getEventKind,
+  mergeEvents,
+  type TimelineEvent,
+} from '../../../format/cluster-events.js';
+import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
+import { NO_INDEX } from '../../../model/id-types.js';
+import type { EventRow, EventsView } from '../../../model/ui-views.js';
+import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
+import { UI_ROWS_MAX } from '../limits.js';
+import type { ViewDataSource } from './data-source.js';
+import { parseCount, type Query, toServiceRoute } from './query-params.js';
+
+export interface RecentEvents {
+  /** Newest first. */
+  readonly events: readonly TimelineEvent[];
+  /** The time since which every responding member has a complete record. */
+  readonly seenSince: number;
+  /** The members that did not respond. */
+  readonly unreachableMembers: readonly string[];
+  /**
+   * A notice that tells the web UI user which events their permissions hide, or empty if none are
+   * hidden.
+   */
+  readonly hiddenNotice: string;
+}
+
+/** Returns the events of all members since `since`, in Unix milliseconds. */
+export async function getEventsSince(source: ViewDataSource, since: number): Promise<RecentEvents> {
+  // Round down to the minute for the other members, so that their responses can be cached. The
+  // excess is filtered out below.
+  const roundedSince = Math.floor(since / 60_000) * 60_000;
+  const [localResponse, peerResults, auditEntries] = await Promise.all([
+    source.queryLocalMember('Events', { since }),
+    source.queryOtherMembers('Events', { since: roundedSince }),
+    readAuditSince(source, since),
+  ]);
+  const members = [
+    ...(localResponse === undefined ? [] : [localResponse]),
+    ...peerResults.responses,
+  ].map((response) => {
+    const events = response.events.flatMap(decodeClusterEvent).filter(({ time }) => time >= since);
+    return { member: response.member, since: response.since, events };
+  });
+  const mergedEvents = mergeEvents({ members, auditEntries: auditEntries ?? [], since });
+  const events = await annotateSurvivors(
+    async (service) => (await source.getServiceState(service)).instances,
+    mergedEvents,
+  );
+  const canSeeAllEvents = localResponse !== undefined && auditEntries !== undefined;
+  return {
+    // Sort events by their last occurrence. Otherwise an instance that left and rejoined during a
+    // long-running group event would appear to be gone.
+    events: events.reverse().sort((a, b) => getLastOccurrence(b) - getLastOccurrence(a)),
+    seenSince: Math.max(0, ...members.map((response) => response.since)),
+    unreachableMembers: localResponse === undefined ? [] : peerResults.unreachableMembers,
+    hiddenNotice: canSeeAllEvents ? '' : HIDDEN_EVENTS_NOTICE,
+  };
+}
+
+const HIDDEN_EVENTS_NOTICE =
+  'Instance and member events are shown only in the default namespace, to cluster operators.';
+
+/** Returns the audit entries since the given time, or undefined if the user may not see them. */
+async function readAuditSince(
+  source: ViewDataSource,
+  since: number,
+): Promise<DisplayedAuditEntry[] | undefined> {
+  const auditEntries: DisplayedAuditEntry[] = [];
+  let beforeRevision = NO_INDEX;
+  for (;;) {
+    const request = { type: 'audit', before: beforeRevision, limit: 0, withValues: true } as const;
+    const page = await source.readIfAllowed(request, 'audit');
+    if (page === undefined) return undefined;
+    const recentEntries = page.entries.filter(({ time }) => time >= since);
+    auditEntries.push(...recentEntries);
+    if (!page.more || recentEntries.length < page.entries.length) return auditEntries;
+    beforeRevision = page.entries.at(-1)!.revision;
+  }
+}
+
+/**
+ * Returns the time of an event's last occurrence. An event can span time: it may group instances
+ * that joined or left over a minute, or repeated log lines.
+ */
+export function getLastOccurrence(event: TimelineEvent): number {
+  return 'until' in event ? event.until : event.time;
+}
+
+export function toEventRow(event: TimelineEvent): EventRow {
+  const time = getLastOccurrence(event);
+  const kind = getEventKind(event);
+  const [actor, reason] =
+    event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
+  const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
+  return { id: getEventKey(event), time, kind, text, actor, reason, route: getEventRoute(event) };
+}
+
+function getEventKey(event: TimelineEvent): string {
+  const { type, time } = event;
+  if (type === 'audit')
+    return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
+  if (type === 'start') return `start ${time} ${event.member}`;
+  if (type === 'log') return `log ${time} ${event.event}`;
+  return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
+}
+
+/** Operator actions on instances, whose subject is "service/id". */
+const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
+const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
+
+function getEventRoute(event: TimelineEvent): string {
+  if (event.type === 'audit') {
+    const { action, subject } = event.entry;
+    if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
+    if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
+    return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
+  }
+  if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
+  const services = event.commonAttributes.filter(({ name }) => name === 'service');
+  const isSingleService = services.length === 1 && services[0]!.count === event.sample;
+  const tab = event.type === 'joined' ? '' : '?tab=departures';
+  return isSingleService ? `${toServiceRoute(services[0]!.value)}${tab}` : '';
+}
+
+/**
+ * Returns the UI route of a node. Path segments are encoded because they may contain URL
+ * metacharacters.
+ */
+function toNodeRoute(path: string): string {
+  return `tree${path.split('/').map(encodeURIComponent).join('/')}`;
+}
+
+const MEMBER_EVENT_TYPES: ReadonlySet<TimelineEvent['type']> = new Set(['leader', 'log', 'start']);
+
+const KIND_FILTERS: Readonly<Record<string, (event: TimelineEvent) => boolean>> = {
+  audit: ({ type }) => type === 'audit',
+  members: ({ type }) => MEMBER_EVENT_TYPES.has(type),
+  instances: ({ type }) => type !== 'audit' && !MEMBER_EVENT_TYPES.has(type),
+};
+
+export async function buildEventsView(
+  source: ViewDataSource,
+  query: Query,
+): Promise<Omit<EventsView, 'frame'>> {
+  const { kind = '', find = '' } = query;
+  const beforeTime = parseCount(query.before) || Number.POSITIVE_INFINITY;
+  const recentEvents = await getEventsSince(source, 0);
+  const isKind = KIND_FILTERS[kind] ?? (() => true);
+  const text = find.toLowerCase();
+  const rows = recentEvents.events
+    .filter((event) => getLastOccurrence(event) < beforeTime && isKind(event))
+    .map(toEventRow)
+    .filter((row) =>
+      `${row.kind} ${row.text} ${row.actor} ${row.reason}`.toLowerCase().includes(text),
+    );
+  return {
+    events: rows.slice(0, UI_ROWS_MAX),
+    hasMore: rows.length > UI_ROWS_MAX,
+    unreachableMembers: recentEvents.unreachableMembers,
+    since: recentEvents.seenSince,
+    accessNotice: recentEvents.hiddenNotice,
+  };
+}

@@ -1,0 +1,144 @@
+/**
+ * Builds the web UI's service list: how many instances of each service are UP, since when, and its
+ * call statistics.
+ */
+
+import { withMissingCount } from '../../../api/catalog-operations.js';
+import { describeHealthReason, describeServiceHealth } from '../../../format/service-health.js';
+import { findSimilarNames } from '../../../lib/did-you-mean.js';
+import { compareHealth, type HealthReason } from '../../../model/service-health.js';
+import type {
+  HealthIssue,
+  InstanceStateCounts,
+  ServiceRow,
+  ServicesView,
+} from '../../../model/ui-views.js';
+import type { QueryResult } from '../../../server/read-query-types.js';
+import { UI_ROWS_MAX } from '../limits.js';
+import { getRecentCallStats } from './call-stats.js';
+import type { ViewDataSource } from './data-source.js';
+import { parseCount, type Query, toServiceRoute } from './query-params.js';
+
+/**
+ * Page size used the first time that the web UI lists all services. It is small because that first
+ * read also has to count each service's instances, which takes a few milliseconds per page.
+ */
+const FIRST_LOAD_PAGE_SIZE = 25;
+
+/** Returns a row for every service, sorted by name. */
+export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
+  const rows: ServiceRow[] = [];
+  const limit = source.isFirstRequest('services') ? FIRST_LOAD_PAGE_SIZE : 0;
+  for (let pageCursor = ''; ; ) {
+    const page = await source.read({ type: 'services', after: pageCursor, limit }, 'services');
+    for (const service of page.services) rows.push(toServiceRow(service));
+    pageCursor = page.services.at(-1)?.name ?? '';
+    if (!page.more || pageCursor === '') return rows;
+  }
+}
+
+type ServiceListEntry = (QueryResult & { readonly type: 'services' })['services'][number];
+
+export function toServiceRow({
+  name,
+  instances,
+  expected,
+  counts,
+  health,
+}: ServiceListEntry): ServiceRow {
+  const row = { name, instances, expected, ...withMissingCount(counts, expected), ...health };
+  return { ...row, reasonText: describeHealthReason(row) };
+}
+
+export function sumCounts(rows: readonly InstanceStateCounts[]): InstanceStateCounts {
+  const sum = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, missing: 0 };
+  for (const row of rows)
+    for (const state of Object.keys(sum) as (keyof InstanceStateCounts)[]) sum[state] += row[state];
+  return sum;
+}
+
+const LABELS: Readonly<Record<HealthReason, string>> = {
+  none_up: 'NONE UP',
+  only_suspects: 'SUSPECT',
+  not_ready: 'NONE UP',
+  empty: 'NONE UP',
+  most_missing: 'TOO FEW',
+  calls_failing: 'FAILING',
+  suspects: 'SUSPECT',
+  below_expected: 'TOO FEW',
+  instances_lost: 'LOST',
+  instances_down: 'DOWN',
+  idle: '',
+  ok: '',
+};
+
+/** Formats an unhealthy service for the overview. */
+export function toHealthIssue(row: ServiceRow): HealthIssue {
+  const { name, health, reason, since } = row;
+  const text = describeServiceHealth(name, row);
+  const level = health === 'down' ? 'broken' : 'risk';
+  return { level, label: LABELS[reason], text, since, ...getCauseLink(row) };
+}
+
+/**
+ * Returns the link that best explains why a service is unhealthy: its instance list if the problem
+ * lies with instances that are still registered, otherwise its list of departed instances.
+ */
+function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'> {
+  const { name, reason, instances, expected, up, suspect, lost } = row;
+  if (reason === 'calls_failing')
+    return { cause: toServiceRoute(name), causeText: 'View instances' };
+  const isCauseStillRegistered =
+    instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);
+  return isCauseStillRegistered
+    ? { cause: toServiceRoute(name), causeText: 'View instances' }
+    : { cause: `${toServiceRoute(name)}?tab=departures`, causeText: 'View departures' };
+}
+
+const COMPARATORS = {
+  problems: (a: ServiceRow, b: ServiceRow) =>
+    compareHealth(a, b) || missingShare(b) - missingShare(a) || byName(a, b),
+  name: byName,
+  calls: (a: ServiceRow, b: ServiceRow) => requestRate(b) - requestRate(a) || byName(a, b),
+  failed: (a: ServiceRow, b: ServiceRow) => errorRate(b) - errorRate(a) || byName(a, b),
+} as const;
+
+const missingShare = ({ missing, lost, expected, instances }: ServiceRow): number =>
+  (missing + lost) / Math.max(1, expected, instances + lost);
+const requestRate = ({ calls }: ServiceRow): number => calls?.perSecond ?? 0;
+const errorRate = ({ calls }: ServiceRow): number => calls?.failedShare ?? 0;
+
+function byName(a: ServiceRow, b: ServiceRow): number {
+  return a.name < b.name ? -1 : 1;
+}
+
+export async function buildServicesView(
+  source: ViewDataSource,
+  query: Query,
+): Promise<Omit<ServicesView, 'frame'>> {
+  const [services, { byName: calls }] = await Promise.all([
+    listAllServices(source),
+    getRecentCallStats(source),
+  ]);
+  const searchText = (query.find ?? '').toLowerCase();
+  const onlyUnhealthy = query.problems === 'true';
+  const matchingRows = services
+    .filter(({ name }) => name.toLowerCase().includes(searchText))
+    .filter(({ health }) => !onlyUnhealthy || health !== 'healthy')
+    .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
+  const comparator = COMPARATORS[query.order as keyof typeof COMPARATORS] ?? COMPARATORS.problems;
+  const pageOffset = parseCount(query.from);
+  const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
+  return {
+    rows,
+    matching: matchingRows.length,
+    all: services.length,
+    closest:
+      matchingRows.length > 0
+        ? []
+        : findSimilarNames(
+            searchText,
+            services.map(({ name }) => name),
+          ),
+  };
+}

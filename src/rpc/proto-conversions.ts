@@ -1,0 +1,219 @@
+/**
+ * Converts between rollcall.v1 protobuf messages and the domain types in `model`, for both client
+ * and server. The functions are pure and never throw: an out-of-range enum number becomes a default
+ * value, and a missing stat becomes all zeros.
+ */
+import type * as wire from '../gen/index.js';
+import { NO_CALLS } from '../lib/latency-histogram.js';
+import { type SplitReport, sumCallResults } from '../model/call-stats.js';
+import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
+import { asRevision, asSessionId, type Revision } from '../model/id-types.js';
+import {
+  INSTANCE_STATES,
+  type Instance,
+  type InstanceFilter,
+  type InstanceState,
+  pickRegistrationFields,
+} from '../model/instance.js';
+import {
+  type NodeKind,
+  type NodeStat,
+  NULL_DATA,
+  type Override,
+  type TreeNode,
+} from '../model/node.js';
+import type { ServiceSettings } from '../model/settings.js';
+import type { Outgoing } from './message-types.js';
+
+/** Node kinds and event types, indexed by their protobuf enum number. */
+export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];
+export const EVENT_TYPES: readonly EventType[] = ['created', 'changed', 'deleted', 'overridden'];
+const CAUSES: readonly Cause[] = [
+  'client',
+  'close',
+  'expiry',
+  'grace',
+  'operator',
+  'takeover',
+  'reap',
+  'revoke',
+  'restore',
+  'denied',
+  'loss',
+  'reclaim',
+];
+
+export function fromSplitCallsMessage(row: wire.SplitCalls): SplitReport {
+  return {
+    identityHash: row.identityHash,
+    old: sumCallResults(row.oldVersion ?? NO_CALLS),
+    new: sumCallResults(row.newVersion ?? NO_CALLS),
+  };
+}
+
+export function toStatMessage(stat: NodeStat): Outgoing<wire.Stat> {
+  return { ...stat, kind: NODE_KINDS.indexOf(stat.kind) };
+}
+
+export function fromStatMessage(message: wire.Stat | undefined): NodeStat {
+  return {
+    createRevision: asRevision(message?.createRevision ?? 0),
+    modifyRevision: asRevision(message?.modifyRevision ?? 0),
+    childrenRevision: asRevision(message?.childrenRevision ?? 0),
+    createTime: message?.createTime ?? 0,
+    modifyTime: message?.modifyTime ?? 0,
+    version: message?.version ?? 0,
+    createCount: message?.createCount ?? 0,
+    aclVersion: message?.aclVersion ?? 0,
+    owner: asSessionId(message?.owner ?? 0),
+    dataLength: message?.dataLength ?? 0,
+    childCount: message?.childCount ?? 0,
+    kind: NODE_KINDS[message?.kind ?? 0] ?? 'persistent',
+    ttlMs: message?.ttlMs ?? 0,
+    ordinal: message?.ordinal ?? 0,
+    sequence: message?.sequence ?? 0,
+    incarnation: asRevision(message?.incarnation ?? 0),
+  };
+}
+
+export function toNodeMessage(node: Pick<TreeNode, 'path' | 'data' | 'stat'>): Outgoing<wire.Node> {
+  const { path, data } = node;
+  return { path, data, stat: toStatMessage(node.stat), nullData: data === NULL_DATA };
+}
+
+/** Converts a node message. The node's data is a view of the received buffer, not a copy. */
+export function fromNodeMessage(message: wire.Node, override?: wire.Override): TreeNode {
+  const node = {
+    path: message.path,
+    data: getNodeData(message),
+    stat: fromStatMessage(message.stat),
+  };
+  return override === undefined ? node : { ...node, override: fromOverrideMessage(override) };
+}
+
+/**
+ * Returns the data of a node message or of a write request, mapping the `nullData` flag to
+ * `NULL_DATA`.
+ */
+export function getNodeData({ data, nullData }: Pick<wire.Node, 'data' | 'nullData'>): Uint8Array {
+  return nullData ? NULL_DATA : data;
+}
+
+export function fromOverrideMessage(message: wire.Override): Override {
+  return {
+    action: message.action === 'deregister' ? 'deregister' : 'drain',
+    actor: message.actor,
+    reason: message.reason,
+    until: message.until,
+    revision: asRevision(message.revision),
+  };
+}
+
+export function toEventsMessage(batch: EventBatch): Outgoing<wire.Events> {
+  return { revision: batch.revision, events: batch.events.map(toEventMessage) };
+}
+
+function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
+  return {
+    type: EVENT_TYPES.indexOf(event.type),
+    node: toNodeMessage(event),
+    cause: event.cause,
+    override: event.override,
+  };
+}
+
+/**
+ * Converts an event batch on the client. The events have no ACL, because only members evaluate
+ * ACLs.
+ */
+export function fromEventsMessage(message: wire.Events): EventBatch {
+  const revision = asRevision(message.revision);
+  return {
+    revision,
+    events: message.events.map((event, i) => fromEventMessage(event, revision, i)),
+  };
+}
+
+function fromEventMessage(message: wire.Event, revision: Revision, ordinal: number): TreeEvent {
+  const event = {
+    type: EVENT_TYPES[message.type] ?? 'changed',
+    path: message.node?.path ?? '',
+    revision,
+    ordinal,
+    stat: fromStatMessage(message.node?.stat),
+    data: message.node === undefined ? new Uint8Array() : getNodeData(message.node),
+    cause: CAUSES.find((cause) => cause === message.cause) ?? 'client',
+    aclId: 0,
+  };
+  if (message.override === undefined) return event;
+  return { ...event, override: fromOverrideMessage(message.override) };
+}
+
+export function toSnapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {
+  return { node: toNodeMessage(node), override: node.override };
+}
+
+export function toStateEnum(state: InstanceState): number {
+  return INSTANCE_STATES.indexOf(state) + 1;
+}
+
+/**
+ * Converts an instance state enum number. Returns undefined if it is unspecified or comes from a
+ * later version.
+ */
+export function fromStateEnum(state: number): InstanceState | undefined {
+  return INSTANCE_STATES[state - 1];
+}
+
+export function toInstanceMessage(instance: Instance): Outgoing<wire.Instance> {
+  return { ...instance, state: toStateEnum(instance.state) };
+}
+
+export function toSettingsMessage(
+  settings: ServiceSettings,
+  { version, revision }: { readonly version: number; readonly revision: number },
+): Outgoing<wire.ServiceSettings> {
+  const { policy, minimumHealthy, fields } = settings;
+  return { policy, minimumHealthy, fields, version, revision };
+}
+
+export function toFilterMessage(
+  filter: InstanceFilter | undefined,
+): Outgoing<wire.InstanceFilter> | undefined {
+  if (filter === undefined) return undefined;
+  const { tags = {}, zone = '', states = [] } = filter;
+  return { tags, zone, states: states.map(toStateEnum) };
+}
+
+export function fromInstanceMessage(message: wire.Instance): Instance {
+  const { override } = message;
+  return {
+    // Copy the fields by name instead of spreading the message, because the defaults of omitted
+    // fields exist only on its prototype.
+    ...pickRegistrationFields(message),
+    service: message.service,
+    id: message.id,
+    port: message.port,
+    registeredAt: message.registeredAt,
+    sequence: message.sequence,
+    ordinal: message.ordinal,
+    url: message.url,
+    overridden: message.overridden,
+    ports: { ...message.ports },
+    tags: { ...message.tags },
+    state: fromStateEnum(message.state) ?? 'UP',
+    revision: asRevision(message.revision),
+    createRevision: asRevision(message.createRevision),
+    incarnation: asRevision(message.incarnation),
+    ...(override !== undefined && { override: fromOverrideMessage(override) }),
+    ...(message.suspect && { suspect: true as const }),
+  };
+}
+
+/**
+ * Converts milliseconds for a 64-bit integer field: rounds to a non-negative integer, and maps
+ * Infinity to the largest safe integer.
+ */
+export function toWireMs(ms: number): number {
+  return Number.isFinite(ms) ? Math.max(0, Math.round(ms)) : Number.MAX_SAFE_INTEGER;
+}

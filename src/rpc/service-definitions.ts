@@ -1,0 +1,66 @@
+/**
+ * Service definitions and codecs of the public rollcall.v1 API, shared by client and server. They
+ * are loaded from the .proto files on first use, so that CLI commands that make no calls do not pay
+ * for them.
+ */
+import type { Messages, Services } from '../gen/index.js';
+import type { Codec } from './message-types.js';
+import { loadSchema, type Schema } from './protobuf-schema.js';
+
+const PROTO_FILES = ['tree', 'sessions', 'catalog', 'cluster', 'calls', 'access', 'errors'].map(
+  (name) => `rollcall/v1/${name}.proto`,
+);
+
+let cachedSchema: Schema | undefined;
+
+export function schema(): Schema {
+  cachedSchema ??= loadSchema(PROTO_FILES);
+  return cachedSchema;
+}
+
+export function codec<Name extends keyof Messages & string>(name: Name): Codec<Messages[Name]> {
+  return schema().codec(`rollcall.v1.${name}`);
+}
+
+export const services: Services = {
+  get Tree() {
+    return getServiceDefinition('Tree');
+  },
+  get Sessions() {
+    return getServiceDefinition('Sessions');
+  },
+  get Catalog() {
+    return getServiceDefinition('Catalog');
+  },
+  get Cluster() {
+    return getServiceDefinition('Cluster');
+  },
+  get Access() {
+    return getServiceDefinition('Access');
+  },
+};
+
+const definitions = new Map<string, object>();
+
+function getServiceDefinition<Name extends keyof Services & string>(name: Name): Services[Name] {
+  let definition = definitions.get(name);
+  if (definition === undefined) {
+    definition = schema().service<Services[Name]>(`rollcall.v1.${name}`);
+    definitions.set(name, definition);
+  }
+  return definition as Services[Name];
+}
+
+/** The trailer in which a failed call carries its ErrorDetail. */
+export const ERROR_TRAILER = 'rollcall-error-bin';
+/**
+ * The gRPC metadata header that carries the cluster epoch, which identifies the cluster's history
+ * and changes on a restore. In a response, it is the member's epoch; in a request, it is the epoch
+ * that the request's revisions belong to.
+ */
+export const HISTORY_HEADER = 'rollcall-cluster-epoch';
+/**
+ * The metadata header that selects a call's namespace. Without it, the call uses its token's
+ * namespace, or the default namespace.
+ */
+export const NAMESPACE_HEADER = 'rollcall-namespace';

@@ -1,0 +1,512 @@
+/**
+ * The member's API for protocol adapters. An adapter attaches a connection, submits requests in
+ * batches, and receives everything (responses, failures, events, touch responses) through one
+ * ordered sink; there is no promise per operation. Per-connection ordering (pipelined reads and
+ * writes, events before newer reads), forwarding to the leader, sessions and watches are
+ * implemented behind this interface, once for all protocols.
+ */
+
+import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../model/access.js';
+import type { CallStatsQuery, CallStatsResponse, ServiceReport } from '../model/call-stats.js';
+import type { ClusterEpoch } from '../model/cluster-epoch.js';
+import type { RecentEvents } from '../model/cluster-events.js';
+import type { CommandKind } from '../model/command.js';
+import type { Outcome } from '../model/command-outcome.js';
+import type { ErrorCode, FailureOutcome } from '../model/errors.js';
+import type { EventBatch } from '../model/event.js';
+import type { Revision, SessionId } from '../model/id-types.js';
+import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
+import type { TreeNode } from '../model/node.js';
+import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
+import type { CallersPage } from '../model/subscribers.js';
+import type { TreeStats } from '../state/state-queries.js';
+import type { ConnectionLimiter } from './connection-limiter.js';
+import type { Query, QueryResult } from './read-query-types.js';
+
+export interface Service {
+  /** The connection limiter shared by all protocols. */
+  readonly connections: ConnectionLimiter;
+  /** Forwards requests about a specific member to that member. */
+  readonly memberForwarder: MemberForwarding;
+  readonly readers: PollerTracker;
+  /** Authorization checks for requests that protocol adapters serve themselves. */
+  readonly access: AccessChecker;
+  /** Attaches a new client connection. All its deliveries go to `sink` until it is closed. */
+  attach(options: AttachOptions, sink: Sink): Attachment;
+  /**
+   * The cluster version, which determines the formats that may be written
+   * (`model/cluster-version.ts`). It never decreases.
+   */
+  readonly clusterVersion: number;
+  status(): ServiceStatus;
+  /** Returns every configured member with its last reported status. */
+  members(): readonly MemberView[];
+  /**
+   * Lists up to `limit` clients on this member that watch the service (or any service, if empty),
+   * stale and lagging ones first.
+   */
+  callers(request: { readonly service: string; readonly limit: number }): CallersPage;
+  /**
+   * Returns the call statistics reported to this member, for the services that the principal may
+   * read.
+   */
+  calls(
+    request: CallStatsQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): CallStatsResponse;
+  /**
+   * Returns true if routing leaves the service's registered instances unchanged, and the service
+   * has had no traffic split since revision `since`. Safe to call from within a `Sink` callback.
+   */
+  isUnrouted(
+    request: RoutingQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): boolean;
+  /**
+   * Returns the cluster events that this member saw since `from` (milliseconds since the Unix
+   * epoch). If `instance` ("service/id") is given, returns only the event that records that
+   * instance's most recent deregistration.
+   */
+  timeline(from: number, instance?: string): RecentEvents;
+  /**
+   * Sends a membership request to the leader and calls `respond` exactly once. A `timeoutMs` of 0
+   * selects the default.
+   */
+  changeMembers(
+    request: MembershipRequest,
+    timeoutMs: number,
+    respond: (respond: MembershipResponse) => void,
+  ): void;
+  /**
+   * Streams a backup: the complete state, without permission filtering, including every write
+   * acknowledged before the first block was requested. Throws RollcallError on failure. The
+   * checkpoint is pinned on disk until the stream is consumed or abandoned.
+   */
+  backup(): AsyncIterable<Uint8Array>;
+}
+
+export interface RoutingQuery {
+  readonly service: string;
+  readonly since: number;
+}
+
+/** Tracks clients that poll services, and therefore see changes only after a delay. */
+export interface PollerTracker {
+  /**
+   * Records that a client polled the service. `needsMs` is how long that client will take to notice
+   * a change made now.
+   */
+  recordPoll(service: string, needsMs: number): void;
+  /**
+   * Returns how long a server of the service should wait between starting to drain and
+   * deregistering.
+   */
+  waitMs(service: string): number;
+}
+
+/** Serves a client request about this member and returns the encoded response. */
+export type ForwardedRequestHandler = (request: ForwardedRequest) => Promise<Uint8Array>;
+
+export interface MemberForwarding {
+  /** Sets the handler for requests about this member. Called by the gRPC adapter when it starts. */
+  setHandler(handler: ForwardedRequestHandler): void;
+  /**
+   * Forwards a request to the member with the given name. Rejects with a RollcallError that
+   * explains the failure.
+   */
+  forward(
+    member: string,
+    request: ForwardedRequest,
+    principal: ForwardingCaller,
+  ): Promise<Uint8Array>;
+}
+
+export interface ForwardingCaller {
+  /** The client's identities, which determine the quota that the request counts against. */
+  readonly identities: readonly string[];
+  /** Maximum time that the client waits for the response. */
+  readonly timeoutMs: number;
+}
+
+export interface AccessChecker {
+  /**
+   * Checks whether the identities may perform the action on the path. Returns the reason if access
+   * is denied, or undefined if it is allowed or the rules are not enforced (denials are then only
+   * reported).
+   */
+  checkAccess(identities: readonly string[], verb: Verb, path: string): string | undefined;
+  /**
+   * Returns whether `checkAccess` would allow the action. It does not report denials, so it suits
+   * filtering.
+   */
+  allows(identities: readonly string[], verb: Verb, path: string): boolean;
+  /**
+   * Returns whether the ACLs of a node and its ancestors let the client see it. Does not check RBAC
+   * rules.
+   */
+  isVisibleByAcl(identities: readonly string[], path: string): boolean;
+  /** Returns true if rules are enforced and the identities have no role. */
+  hasNoRole(identities: readonly string[]): boolean;
+  /**
+   * Calls `callback` once, when this member has applied all rule changes acknowledged so far, or
+   * after a short timeout.
+   */
+  whenRulesCurrent(callback: () => void): void;
+  /**
+   * Returns whether the identities have cluster-wide operator permissions, regardless of whether
+   * the rules are enforced. Operators may use the capacity that is reserved for overload
+   * situations.
+   */
+  isOperator(identities: readonly string[]): boolean;
+  /**
+   * Returns the reason if the identities have no access at all to the namespace whose root path is
+   * `root`, otherwise undefined.
+   */
+  checkNamespaceAccess(identities: readonly string[], root: string): string | undefined;
+  token(name: string): TokenRule | undefined;
+  /**
+   * Returns the tokens that are about to expire and are visible to this client. `root` is the root
+   * path of the client's namespace.
+   */
+  expiringTokens(
+    identities: readonly string[],
+    root: string,
+    now: number,
+  ): readonly ExpiringToken[];
+  /**
+   * Opaque object that identifies the current version of the access rules. It is replaced on every
+   * rule change, so callers can detect changes by comparing references.
+   */
+  readonly rulesVersion: object;
+  /** True if authorization can depend on the client's address. */
+  readonly dependsOnAddress: boolean;
+  /** Returns the actor to record in the audit log for a client that claims the given name. */
+  formatActor(claimedActor: string, identities: readonly string[]): string;
+  /** The issuers whose JWTs are trusted, by name. */
+  readonly issuers: ReadonlyMap<string, IssuerRule>;
+}
+
+export interface AttachOptions {
+  /** The client's identities, each as "scheme:id". Empty for an anonymous client. */
+  readonly identities: readonly string[];
+  /**
+   * True for a single client's stream: responses are sent in request order, and it may carry a
+   * session. False for a group of unrelated unary calls, each of which gets its response as soon as
+   * possible.
+   */
+  readonly ordered: boolean;
+  /** If true, the client is sent the member addresses whenever they change. */
+  readonly followsMembers?: boolean;
+  /**
+   * If true, instances whose session timed out but that are still listed (suspects) are treated as
+   * nonexistent in this connection's point reads, ACL reads, counts and node writes. Set for
+   * ZooKeeper clients, which expect ephemeral nodes to vanish with their session. The adapter must
+   * filter watch events itself, with `visibleEventType`.
+   */
+  readonly hidesSuspects?: boolean;
+  /**
+   * True for a connection that the member opens for its own use. Its watches are not counted as
+   * subscribers of a service.
+   */
+  readonly isInternal?: boolean;
+  /**
+   * The only namespace whose nodes, services and sessions the client sees. If omitted or empty, it
+   * is the token's namespace or the default one. Access to it is checked on each request. The
+   * protocol adapter must validate it with `validateNamespaceName`.
+   */
+  readonly namespace?: string | undefined;
+}
+
+export interface Attachment {
+  /**
+   * Submits requests. Never throws; a rejected request gets a failure delivery. Request bodies are
+   * retained, not copied.
+   */
+  submit(requests: readonly Request[]): void;
+  /**
+   * Records that the client has received the responses to all writes with a sequence number below
+   * `ackedSeq`. The value is sent along with the session's later writes.
+   */
+  acknowledge(ackedSeq: number): void;
+  /**
+   * Sets the client's identities for subsequent requests, for protocols that authenticate after
+   * connecting. Open watches use them immediately. The protocol adapter must validate them with
+   * `validateIdentities`.
+   */
+  identify(identities: readonly string[]): void;
+  /** Applies backpressure: reads wait until `drained` is called. Writes continue. */
+  pauseReads(): void;
+  /**
+   * Resumes deliveries after the sink was full (`unsentBytes` above its limit) or reads were
+   * paused.
+   */
+  drained(): void;
+  /**
+   * Closes the client connection. `peerClosed` means that the client disconnected, which starts its
+   * session's grace period. `local` means that this member closed it, which is not reported to the
+   * leader.
+   */
+  close(reason: 'peerClosed' | 'local'): void;
+}
+
+export interface Sink {
+  /**
+   * Receives, in order, the responses and events produced for this connection in one event-loop
+   * iteration. Must not call the connection's `Attachment` methods synchronously.
+   */
+  deliver(batch: readonly Delivery[]): void;
+  /**
+   * Returns the bytes buffered but not yet passed to the kernel. Above ATTACHMENT_UNSENT_BYTES_MAX,
+   * deliveries are held back.
+   */
+  unsentBytes(): number;
+}
+
+interface RequestBase {
+  /**
+   * Request ID chosen by the protocol adapter. Must be unique among the connection's pending
+   * requests.
+   */
+  readonly id: number;
+  /** The client's timeout for this request. 0 selects the default. */
+  readonly timeoutMs: number;
+}
+
+/** A write request. Within a session, `seq` starts at 1 and increases by one; otherwise it is 0. */
+export interface WriteRequest extends RequestBase {
+  readonly type: 'write';
+  readonly kind: CommandKind;
+  /**
+   * The command body, encoded with `encodeBody`. The protocol adapter must have validated it with
+   * `validateBody`.
+   */
+  readonly body: Uint8Array;
+  readonly seq: number;
+  /** For access rule changes: the risks that the client has explicitly confirmed. */
+  readonly accepts?: ConfirmedRisks;
+}
+
+export interface ConfirmedRisks {
+  /** The client accepts that any number of instances may be deregistered. */
+  readonly losses: boolean;
+  /**
+   * True if the client confirms enforcing the access rules even though peer authentication is off,
+   * so that any process that reaches a peer port can join the cluster and gain full access.
+   */
+  readonly unauthenticatedPeers: boolean;
+}
+
+export interface OpenSessionRequest extends RequestBase {
+  readonly type: 'openSession';
+  readonly secretHash: Uint8Array;
+  readonly requestedTimeoutMs: number;
+  readonly graceMs: number;
+  /** Human-readable description that the client gives itself. */
+  readonly label: string;
+}
+
+/** Attaches the connection to an existing session. */
+export interface AttachSessionRequest extends RequestBase {
+  readonly type: 'attachSession';
+  readonly session: SessionId;
+  readonly secretHash: Uint8Array;
+}
+
+/**
+ * Request to use an existing session on this connection in addition to its other connections.
+ * Unlike `attachSession`, it writes nothing to the log and does not disconnect the others with
+ * MOVED. It is answered from local state, so SESSION_EXPIRED may only mean that this member is
+ * behind.
+ */
+export interface ShareSessionRequest extends RequestBase {
+  readonly type: 'shareSession';
+  readonly secretHash: Uint8Array;
+}
+
+export interface ReadRequest extends RequestBase {
+  readonly type: 'read';
+  readonly query: Query;
+  readonly consistency: 'linearizable' | 'session';
+  /**
+   * For session reads: the minimum revision that the member must have applied. It is ignored if the
+   * cluster never reached it.
+   */
+  readonly minRevision: Revision;
+}
+
+/**
+ * Session heartbeat. The member forwards it to the leader, and sends a `touched` response once the
+ * leader has confirmed it.
+ */
+export interface TouchRequest {
+  readonly type: 'touch';
+  readonly number: number;
+}
+
+/**
+ * Call statistics since the client's previous report. It gets no response, and invalid data is
+ * ignored.
+ */
+export interface CallsReport {
+  readonly type: 'calls';
+  readonly services: readonly ServiceReport[];
+}
+
+export interface WatchStart extends RequestBase {
+  readonly type: 'watch';
+  /** Watch ID that identifies this watch's events. Must be unique on the connection. */
+  readonly watch: number;
+  readonly path: string;
+  readonly scope: WatchScope;
+  /**
+   * Where the watch starts. 'snapshot': with the current nodes in scope. A revision: with all
+   * events after it. 'epochChanged': the client's revision is from another cluster epoch, so it gets a
+   * resync snapshot.
+   */
+  readonly start: 'now' | 'snapshot' | 'epochChanged' | Revision;
+}
+
+export interface WatchEnd {
+  readonly type: 'unwatch';
+  readonly watch: number;
+}
+
+/**
+ * What a watch covers. 'names' reports children being created and deleted as ZooKeeper clients see
+ * it (`visibleEventType`), without data, and requires only permission to list them.
+ */
+export type WatchScope = 'node' | 'children' | 'names' | 'subtree';
+
+export type Request =
+  | WriteRequest
+  | OpenSessionRequest
+  | AttachSessionRequest
+  | ShareSessionRequest
+  | ReadRequest
+  | TouchRequest
+  | CallsReport
+  | WatchStart
+  | WatchEnd;
+
+/** Common fields of a response: the request ID and the revision of the state that it reflects. */
+interface Reply {
+  readonly id: number;
+  readonly revision: Revision;
+}
+
+/** Why a request failed, and whether it may have had an effect. */
+export interface Failure {
+  readonly code: ErrorCode;
+  readonly outcome: FailureOutcome;
+  readonly message: string;
+}
+
+export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'moved';
+
+export type Delivery =
+  /** The outcome of an applied write, which may be a rejection by the state machine. */
+  | (Reply & { readonly type: 'outcome'; readonly outcome: Outcome })
+  | (Reply & { readonly type: 'queryResult'; readonly result: QueryResult })
+  | (Failure & { readonly type: 'failure'; readonly id: number; readonly retryAfterMs: number })
+  | { readonly type: 'events'; readonly watch: number; readonly batch: EventBatch }
+  | {
+      readonly type: 'snapshot';
+      readonly watch: number;
+      readonly nodes: readonly TreeNode[];
+      readonly revision: Revision;
+      /**
+       * True for the last page of the snapshot. Until then, events may arrive between pages and
+       * update the nodes already sent.
+       */
+      readonly complete: boolean;
+      readonly resync: boolean;
+      /** True if this is a resync because the requested revision is from another cluster epoch. */
+      readonly isEpochChanged: boolean;
+      /** True if the snapshot restarted, so that earlier pages must be discarded. */
+      readonly restarted: boolean;
+    }
+  | { readonly type: 'touched'; readonly number: number }
+  | { readonly type: 'bookmark'; readonly revision: Revision }
+  | { readonly type: 'stale'; readonly ageMs: number }
+  | { readonly type: 'live'; readonly revision: Revision }
+  | { readonly type: 'sessionEnded'; readonly cause: SessionEnd }
+  /**
+   * The access rules changed and the client lost access. The protocol adapter must close the
+   * connection.
+   */
+  | { readonly type: 'evicted'; readonly reason: string }
+  /** Keepalive, sent when requests are pending and nothing was delivered for 250 ms. */
+  | { readonly type: 'progress' }
+  | MemberAddresses;
+
+/** The client addresses of all members, as HOST:PORT. */
+export interface MemberAddresses {
+  readonly type: 'members';
+  readonly addresses: readonly string[];
+}
+
+export interface ServiceStatus extends TreeStats {
+  /** The cluster name that the operator configured. */
+  readonly cluster: string;
+  /** The cluster epoch to which all revisions in this status belong. */
+  readonly clusterEpoch: ClusterEpoch;
+  readonly self: MemberStatus;
+  /** Name of the current leader, if known. */
+  readonly leader: string | undefined;
+  readonly hasQuorum: boolean;
+  /**
+   * True if the member's disk was damaged. It rejects all requests until it has refetched its
+   * state.
+   */
+  readonly isQuarantined: boolean;
+  readonly confirmationAgeMs: number;
+  readonly watches: number;
+  /** Sizes of the entries that this member has proposed as leader. */
+  readonly proposals: ProposalStats;
+  readonly uptimeMs: number;
+  /** Number of open client connections. */
+  readonly connections: number;
+  /**
+   * Number of client streams on this member. Idle standby connections are not counted, because they
+   * have no stream.
+   */
+  readonly clients: number;
+  /** The oldest revision from which a watch can resume without a snapshot. */
+  readonly compactRevision: Revision;
+  /** Revision of the latest checkpoint on disk. */
+  readonly checkpointIndex: Revision;
+  /** Size in bytes of the rows in the latest checkpoint taken since startup. */
+  readonly stateBytes: number;
+  /** Size of the Raft log on disk, in bytes. */
+  readonly logBytes: number;
+  /** Free bytes on the data directory's disk, or undefined if unknown. */
+  readonly diskFreeBytes: number | undefined;
+  /** True if member states have diverged without a majority. No requests are served then. */
+  readonly isCorrupt: boolean;
+  /** The target number of voters, or 0 if it was never set. */
+  readonly targetVoters: number;
+  /** True if the cluster version is raised automatically. */
+  readonly isAutoUpgraded: boolean;
+  readonly accessMode: AccessMode;
+}
+
+/**
+ * Sizes in bytes of the entries that a member has proposed as leader, or −1 if there are none yet.
+ */
+export interface ProposalStats {
+  readonly last: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+export interface MemberView {
+  readonly status: MemberStatus;
+  /** False if the member has sent no status recently. `status` is then the last one received. */
+  readonly reachable: boolean;
+  /** Time since the member's last status, or Infinity if none arrived since this member started. */
+  readonly silentMs: number;
+  /** The member's peer address in the cluster configuration, as HOST:PORT. */
+  readonly configuredAddress: string;
+  /** False for a learner, which does not count toward the quorum. */
+  readonly isVoter: boolean;
+}

@@ -1,0 +1,163 @@
+/**
+ * The interface between a member and its protocol adapters. The code that starts the member chooses
+ * the adapters; the server does not depend on any of them.
+ */
+
+import type { Logger, Time } from '../lib/environment.js';
+import type { MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
+import type { LogLine } from '../model/log-buffer.js';
+import { HIDDEN_COUNTS, qualifyPath, toNamespaceRoot } from '../model/namespace.js';
+import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
+import type { AccessChecker, Service } from './member-api.js';
+import type { LargestNodes } from './metrics/largest-nodes.js';
+import type { Metrics } from './metrics/metrics.js';
+
+export type ProtocolMetrics = Pick<
+  Metrics,
+  'request' | 'slow' | 'inFlight' | 'registerListener' | 'plaintext' | 'loginFailed' | 'dnsQuery'
+>;
+
+/** TLS settings with which the member and its clients authenticate each other. */
+export interface ProtocolTlsConfig {
+  readonly source: CredentialSource;
+  /** In `require` mode, plaintext clients are rejected. */
+  readonly mode: TlsMode;
+  /** The cluster name that the operator configured. Client certificates must name this cluster. */
+  readonly cluster: string;
+}
+
+export interface ProtocolContext {
+  readonly service: Service;
+  readonly metrics: ProtocolMetrics;
+  /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
+  readonly registry: { readonly contentType: string; metrics(): Promise<string> };
+  readonly logger: Logger;
+  /**
+   * The member's clock. Protocol adapters must use it for all timing except socket timeouts, which
+   * use Node's timers.
+   */
+  readonly time: Time;
+  /** Hash of the owner token in the data directory. Omitted if there is no owner token. */
+  readonly ownerHash?: string | undefined;
+  /** If true, any client may read the metrics, regardless of the access rules. */
+  readonly isMetricsOpen?: boolean | undefined;
+  /** Host names that HTTP clients may use without a token, besides those of the members. */
+  readonly allowedHosts?: readonly string[] | undefined;
+  /** TLS settings for client connections. If omitted, clients connect in plaintext. */
+  readonly tls?: ProtocolTlsConfig | undefined;
+  /**
+   * The member's self-diagnostics. Omitted if the member is embedded in another application's
+   * process.
+   */
+  readonly diagnostics?: MemberDiagnosticsProvider | undefined;
+  /**
+   * The operator's settings for this protocol, keyed by the setting names in
+   * `protocols/listener-definitions.ts`.
+   */
+  readonly settings?: ProtocolSettings | undefined;
+  /** Names of all protocols that are enabled on this member. */
+  readonly enabledProtocols?: readonly string[] | undefined;
+  /** Listen address as HOST:PORT. Port 0 picks a free port. */
+  readonly listen: string;
+}
+
+export interface MemberLoad {
+  /** Total number of completed requests. */
+  readonly requests: number;
+  /** The longest request latency in the last one to two minutes. */
+  readonly longestMs: number;
+  /** Total CPU time used by the process. */
+  readonly cpuMs: number;
+}
+
+/** Diagnostic information that a member collects on an operator's request. */
+export interface MemberDiagnosticsProvider {
+  /** Current load counters. Cheap to read. */
+  readonly load: MemberLoad;
+  diagnose(): Promise<MemberDiagnostics>;
+  /** Returns the logged warnings and errors since `from`, in milliseconds since the Unix epoch. */
+  warnings(from: number): readonly LogLine[];
+  /** Returns the slow requests since `from`, slowest first. */
+  slowRequests(from: number): readonly SlowRequest[];
+  /** Returns the top `count` nodes by size and by child count, without filtering by permissions. */
+  largestNodes(count: number): Promise<LargestNodes>;
+}
+
+export interface ProtocolServer {
+  /** The bound address, as HOST:PORT. */
+  readonly address: string;
+  /**
+   * Stops accepting requests, tells streaming clients to reconnect elsewhere, and closes within the
+   * timeout.
+   */
+  close(timeoutMs: number): Promise<void>;
+}
+
+/** A protocol's settings as validated strings. The adapter supplies defaults for omitted ones. */
+export type ProtocolSettings = Readonly<Record<string, string | undefined>>;
+
+export interface ProtocolServerConfig {
+  /** Listen address as HOST:PORT. */
+  readonly listen: string;
+  readonly open: ProtocolServerFactory;
+  readonly enabledProtocols?: ProtocolContext['enabledProtocols'];
+  /**
+   * The protocol's settings. A `namespace` setting applies to all its clients; without it, each
+   * client chooses a namespace or gets the default one.
+   */
+  readonly settings?: ProtocolSettings | undefined;
+}
+
+/** Starts a protocol server. Called once per boot of the member, after its cluster is known. */
+export type ProtocolServerFactory = (context: ProtocolContext) => Promise<ProtocolServer>;
+
+/**
+ * Wraps the service so that all requests use one namespace. Used for protocols that cannot express
+ * namespaces.
+ */
+export function scopeToNamespace(service: Service, namespace: string): Service {
+  const root = toNamespaceRoot(namespace);
+  const { access } = service;
+  const scopedAccess: AccessChecker = {
+    hasNoRole: (identities) => access.hasNoRole(identities),
+    whenRulesCurrent: (recheck) => access.whenRulesCurrent(recheck),
+    isOperator: (identities) => access.isOperator(identities),
+    expiringTokens: (identities, _, now) => access.expiringTokens(identities, root, now),
+    checkAccess: (identities, verb, path) =>
+      access.checkAccess(identities, verb, qualifyPath(root, path)),
+    allows: (identities, verb, path) => access.allows(identities, verb, qualifyPath(root, path)),
+    isVisibleByAcl: (identities, path) =>
+      access.isVisibleByAcl(identities, qualifyPath(root, path)),
+    checkNamespaceAccess: (identities) => access.checkNamespaceAccess(identities, root),
+    token: (name) => access.token(name),
+    formatActor: (claimedActor, identities) => access.formatActor(claimedActor, identities),
+    get rulesVersion() {
+      return access.rulesVersion;
+    },
+    get dependsOnAddress() {
+      return access.dependsOnAddress;
+    },
+    get issuers() {
+      return access.issuers;
+    },
+  };
+  return {
+    connections: service.connections,
+    memberForwarder: service.memberForwarder,
+    access: scopedAccess,
+    readers: service.readers,
+    isUnrouted: (request, { identities }) => service.isUnrouted(request, { identities, namespace }),
+    attach: (options, sink) => service.attach({ ...options, namespace }, sink),
+    get clusterVersion() {
+      return service.clusterVersion;
+    },
+    status: () => ({ ...service.status(), ...HIDDEN_COUNTS }),
+    members: () => service.members(),
+    callers: (request) => service.callers(request),
+    calls: (request, { identities }) => service.calls(request, { identities, namespace }),
+    timeline: (...args) => service.timeline(...args),
+    changeMembers: (request, timeoutMs, respond) =>
+      service.changeMembers(request, timeoutMs, respond),
+    backup: () => service.backup(),
+  };
+}

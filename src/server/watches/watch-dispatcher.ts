@@ -1,0 +1,569 @@
+/**
+ * Delivers tree events to watches. Watches with the same path and scope are grouped into a channel,
+ * so each revision produces one event batch, which a protocol adapter encodes only once. Events are
+ * not queued per client. If a client's connection is full, already has a lagging watch, or the
+ * fan-out limit is reached, the watch records its last delivered revision and later catches up from
+ * the event history.
+ */
+
+import { UsageCounter } from '../../admission/fair-share.js';
+import { isServicesRoot, servicePath } from '../../codec/instance.js';
+import { assert } from '../../lib/assert.js';
+import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
+import { asRevision, type Revision } from '../../model/id-types.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
+import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
+import type { TreeNode } from '../../model/node.js';
+import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
+import { NO_DATA } from '../../state/node-row-allocator.js';
+import type { Tree } from '../../state/state-machine.js';
+import { WATCHES_NOTIFIED_AT_ONCE_MAX } from '../limits.js';
+import type { WatchScope, WatchStart } from '../member-api.js';
+import { canWatchAsRegistrant, redactNode, WatchAclFilter } from './acl-filter.js';
+import {
+  BEFORE_ALL_HISTORY,
+  type Channel,
+  type EventTarget,
+  markCaughtUp,
+  markLagging,
+  type Subscriber,
+  type Watch,
+} from './watch-types.js';
+
+export class WatchHub {
+  readonly #channels = new ChannelRouter<Channel>();
+  /** Number of watches on each service's instances or subtree. */
+  readonly #countByService = new UsageCounter();
+  /** Number of subtree watches that cover all services of a namespace, by watched path. */
+  readonly #catalogWatchCounts = new UsageCounter();
+  readonly #fanOutMax: number;
+  #aclFilter: WatchAclFilter;
+  #catchUp: WatchCatchUp;
+  #count = 0;
+  readonly #countByQuotaKey = new UsageCounter();
+  /** Number of resyncs since startup, caused by slow clients or compacted history. */
+  resyncs = 0;
+  #hasPublished = false;
+
+  constructor(tree: Tree, fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX) {
+    this.#fanOutMax = fanOutMax;
+    this.#aclFilter = new WatchAclFilter(tree);
+    this.#catchUp = this.#createCatchUp(tree);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  countFor(key: string): number {
+    return this.#countByQuotaKey.get(key);
+  }
+
+  /** Returns whether any event was published to a subscriber since the last call. */
+  takePublished(): boolean {
+    const hadPublished = this.#hasPublished;
+    this.#hasPublished = false;
+    return hadPublished;
+  }
+
+  /** Returns the number of watches on this member that see the service's instances. */
+  subscribersOf(service: string): number {
+    const catalogWideCount = catalogAncestorPaths(service).reduce(
+      (sum, path) => sum + this.#catalogWatchCounts.get(path),
+      0,
+    );
+    return catalogWideCount + this.#countByService.get(service);
+  }
+
+  /** Returns the distinct subscribers on this member that watch the service. */
+  watchersOf(service: string): ReadonlySet<Subscriber> {
+    const path = servicePath(service);
+    const serviceTargets = (['children', 'names', 'subtree'] as const).map(
+      (scope) => [scope, path] as const,
+    );
+    const catalogWideTargets = catalogAncestorPaths(service).map(
+      (ancestorPath) => ['subtree', ancestorPath] as const,
+    );
+    const subscribers = new Set<Subscriber>();
+    for (const [scope, watchedPath] of [...serviceTargets, ...catalogWideTargets])
+      for (const { subscriber } of this.#channels.get(scope, watchedPath)?.watches ?? [])
+        if (!subscriber.isInternal) subscribers.add(subscriber);
+    return subscribers;
+  }
+
+  /**
+   * Starts a watch at the applied revision. The first page of a snapshot is pushed immediately if
+   * possible.
+   */
+  start(subscriber: Subscriber, request: WatchStart): void {
+    this.stop(subscriber, request.watch);
+    const channel = this.#getOrCreateChannel(request);
+    const liveState = { position: undefined, scan: undefined };
+    const { quotaKey } = subscriber.binding;
+    const watch: Watch = { subscriber, id: request.watch, channel, quotaKey, ...liveState };
+    channel.watches.add(watch);
+    subscriber.watches.set(watch.id, watch);
+    this.#adjustCounts(watch, 1);
+    const { start } = request;
+    if (start === 'snapshot' || start === 'epochChanged') this.#catchUp.beginSnapshot(watch, start);
+    else if (start !== 'now') markLagging(watch, start);
+  }
+
+  stop(subscriber: Subscriber, id: number): void {
+    const watch = subscriber.watches.get(id);
+    if (watch === undefined) return;
+    subscriber.watches.delete(id);
+    markCaughtUp(watch);
+    const { channel } = watch;
+    this.#adjustCounts(watch, -1);
+    channel.watches.delete(watch);
+    if (channel.watches.size === 0) this.#channels.delete(channel);
+  }
+
+  stopAll(subscriber: Subscriber): void {
+    for (const id of [...subscriber.watches.keys()]) this.stop(subscriber, id);
+  }
+
+  /** Publishes all events of one revision, in order. */
+  publish(events: readonly TreeEvent[]): void {
+    this.#aclFilter.recordDeletions(events);
+    if (this.#channels.size === 0 || events.length === 0) return;
+    const matchedChannels: Channel[] = [];
+    for (const event of events) this.#channels.route(event, matchedChannels);
+    let budget = this.#fanOutMax;
+    for (const channel of matchedChannels) {
+      const batch = { revision: events[0]!.revision, events: channel.pending };
+      channel.pending = [];
+      this.#hasPublished = true;
+      budget = this.#deliver(channel, batch, budget);
+    }
+  }
+
+  /**
+   * Sends the next page to a subscriber's lagging watches. Called when its connection has capacity.
+   */
+  catchUp(subscriber: Subscriber): void {
+    this.#catchUp.advance(subscriber);
+  }
+
+  /**
+   * Switches to a new tree after a checkpoint replaced the state and its event history. Every watch
+   * is marked as lagging and resyncs when its connection catches up.
+   */
+  replaceTree(tree: Tree): void {
+    this.#aclFilter = new WatchAclFilter(tree);
+    this.#catchUp = this.#createCatchUp(tree);
+    for (const channel of this.#channels.values())
+      for (const watch of channel.watches) markLagging(watch, BEFORE_ALL_HISTORY);
+  }
+
+  #createCatchUp(tree: Tree): WatchCatchUp {
+    return new WatchCatchUp(tree, this.#aclFilter, () => void this.resyncs++);
+  }
+
+  #getOrCreateChannel({ path, scope }: WatchStart): Channel {
+    const existingChannel = this.#channels.get(scope, path);
+    if (existingChannel !== undefined) return existingChannel;
+    const key = channelKey(scope, path);
+    const channel: Channel = { key, path, scope, watches: new Set(), pending: [] };
+    this.#channels.add(channel);
+    return channel;
+  }
+
+  #adjustCounts({ channel, subscriber, quotaKey }: Watch, delta: 1 | -1): void {
+    this.#count += delta;
+    this.#countByQuotaKey.add(quotaKey, delta);
+    if (subscriber.isInternal) return;
+    const service = getWatchedService(channel);
+    if (watchesAllServices(channel)) this.#catalogWatchCounts.add(channel.path, delta);
+    if (service !== undefined || watchesAllServices(channel))
+      subscriber.instanceWatchCount += delta;
+    if (service !== undefined) this.#countByService.add(service, delta);
+  }
+
+  /**
+   * Delivers one shared batch to a channel's watches; only those with restricted access get a
+   * filtered copy. Notifies at most `budget` watches and returns the remaining budget.
+   */
+  #deliver(channel: Channel, batch: EventBatch, budget: number): number {
+    const isVisibleToAll = this.#aclFilter.isVisibleToAll(batch, channel);
+    let remainingBudget = budget;
+    for (const watch of channel.watches) {
+      if (watch.position !== undefined) continue;
+      const { subscriber } = watch;
+      // A connection must receive events in revision order (contract W10). If it has a lagging
+      // watch, this watch must lag too, so that they catch up together.
+      const isBehind = subscriber.isBlocked || subscriber.laggingCount > 0;
+      if (isBehind || remainingBudget === 0) {
+        markLagging(watch, asRevision(batch.revision - 1));
+        if (!isBehind) subscriber.scheduleCatchUp();
+        continue;
+      }
+      remainingBudget--;
+      const visibleBatch = isVisibleToAll ? batch : this.#aclFilter.filterBatch(batch, watch);
+      if (visibleBatch === undefined) continue;
+      // Flush the connection's completed responses first, because they reflect an older revision
+      // than this event.
+      subscriber.release();
+      subscriber.push({ type: 'events', watch: watch.id, batch: visibleBatch });
+    }
+    return remainingBudget;
+  }
+}
+
+/** Returns the paths whose subtree contains all services of this service's namespace. */
+function catalogAncestorPaths(service: string): readonly string[] {
+  const servicesRootPath = parentPath(servicePath(service))!;
+  return [servicesRootPath, parentPath(servicesRootPath)!];
+}
+
+function watchesAllServices({ path, scope }: EventTarget): boolean {
+  return scope === 'subtree' && (isServicesRoot(path) || parentPath(path) === undefined);
+}
+
+/**
+ * Returns the service whose instances a watch covers, or undefined if it is not a watch of one
+ * service.
+ */
+export function getWatchedService({ path, scope }: EventTarget): string | undefined {
+  // Exclude single-node watches: a registration that watches its own node is not a subscriber of
+  // the service.
+  const isServiceWatch = scope !== 'node' && isServicesRoot(parentPath(path));
+  return isServiceWatch
+    ? qualifyName(extractNamespaceRoot(path), lastPathSegment(path))
+    : undefined;
+}
+
+/** Number of history batches scanned per page, which takes a few milliseconds. */
+const BATCHES_PER_PAGE = 1024;
+/** Approximate size of an event or node, excluding its path and data. */
+const ITEM_BYTES = 128;
+
+type Identities = readonly string[];
+
+interface SnapshotPage {
+  readonly nodes: readonly TreeNode[];
+  /** Cursor for the next page, or undefined if this is the last one. */
+  readonly next: string | undefined;
+}
+
+const EMPTY_PAGE: SnapshotPage = { nodes: [], next: undefined };
+
+/**
+ * Catches up a connection's lagging watches together: first events from the history, in revision
+ * order across all watches, then pending snapshot pages. A watch whose position was compacted gets
+ * a resync snapshot (contract W7: events are never dropped silently). It respects backpressure, so
+ * a slow client costs only a position, not a queue.
+ */
+class WatchCatchUp {
+  readonly #tree: Tree;
+  readonly #aclFilter: WatchAclFilter;
+  readonly #onResync: () => void;
+
+  constructor(tree: Tree, aclFilter: WatchAclFilter, onResync: () => void) {
+    this.#tree = tree;
+    this.#aclFilter = aclFilter;
+    this.#onResync = onResync;
+  }
+
+  /**
+   * Starts a snapshot for a watch. The first page is sent immediately if possible, otherwise during
+   * catch-up.
+   */
+  beginSnapshot(watch: Watch, reason: 'snapshot' | 'epochChanged'): void {
+    const isEpochChanged = reason === 'epochChanged';
+    watch.scan = { cursor: undefined, resync: isEpochChanged, isEpochChanged, restarted: false };
+    markLagging(watch, this.#tree.revision);
+    const { subscriber } = watch;
+    if (!subscriber.isBlocked && subscriber.laggingCount === 1 && subscriber.hasCapacity)
+      this.#sendSnapshotPage(watch);
+  }
+
+  advance(subscriber: Subscriber): void {
+    const laggingWatches = [...subscriber.watches.values()].filter(
+      ({ position }) => position !== undefined,
+    );
+    for (const watch of laggingWatches)
+      if (watch.position! < this.#tree.compactRevision) this.#resync(watch);
+    // A snapshot that has sent no page yet has no events to replay.
+    const watchesToReplay = laggingWatches.filter(
+      ({ scan }) => scan === undefined || scan.cursor !== undefined,
+    );
+    if (watchesToReplay.length > 0) this.#replayHistory(subscriber, watchesToReplay);
+    const { revision } = this.#tree;
+    if (watchesToReplay.some(({ position }) => position! < revision)) return;
+    for (const watch of laggingWatches) {
+      if (watch.scan === undefined) markCaughtUp(watch);
+      else if (subscriber.hasCapacity) this.#sendSnapshotPage(watch);
+    }
+  }
+
+  /**
+   * Restarts a watch with a snapshot, which is flagged as a resync unless the watch was still in
+   * its initial snapshot.
+   */
+  #resync(watch: Watch): void {
+    const { scan } = watch;
+    const hasSentNothing = scan !== undefined && scan.cursor === undefined;
+    markLagging(watch, this.#tree.revision);
+    if (hasSentNothing) return;
+    if (scan === undefined) this.#onResync();
+    watch.scan = {
+      cursor: undefined,
+      resync: scan?.resync ?? true,
+      isEpochChanged: scan?.isEpochChanged ?? false,
+      restarted: scan !== undefined,
+    };
+  }
+
+  /**
+   * Sends the next page of missed events to a connection's lagging watches, starting at the oldest
+   * revision that any of them still needs.
+   */
+  #replayHistory(subscriber: Subscriber, watchesToReplay: readonly Watch[]): void {
+    const oldestPosition = Math.min(
+      ...watchesToReplay.map(({ position }) => position!),
+    ) as Revision;
+    if (oldestPosition === this.#tree.revision) return;
+    const page = this.#tree.since(oldestPosition, () => true, BATCHES_PER_PAGE);
+    assert(page !== 'compacted', 'watches behind the compact revision must have been resynced');
+    const groups = groupByChannel(watchesToReplay);
+    // Request responses can be sent between the replayed events, in revision order, only if no
+    // watch on this connection is receiving a snapshot.
+    const isInOrder =
+      watchesToReplay.length === subscriber.laggingCount &&
+      watchesToReplay.every(({ scan }) => scan === undefined);
+    let { through } = page;
+    for (const batch of page.batches) {
+      if (isInOrder) subscriber.releaseOlder(batch.revision);
+      if (isInOrder && subscriber.hasWatchStartingBefore(batch.revision)) {
+        through = asRevision(batch.revision - 1);
+        break;
+      }
+      this.#replay(batch, groups);
+      if (subscriber.hasCapacity) continue;
+      through = batch.revision;
+      break;
+    }
+    for (const watch of watchesToReplay) if (watch.position! < through) watch.position = through;
+  }
+
+  #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): void {
+    const matchedGroups: ChannelGroup[] = [];
+    for (const event of batch.events) groups.route(event, matchedGroups);
+    for (const group of matchedGroups) {
+      const matchesWholeBatch =
+        group.scope !== 'names' && group.pending.length === batch.events.length;
+      const groupBatch = matchesWholeBatch
+        ? batch
+        : { revision: batch.revision, events: group.pending };
+      group.pending = [];
+      for (const watch of group.watches)
+        if (watch.position! < batch.revision) this.#push(watch, groupBatch);
+    }
+  }
+
+  #push(watch: Watch, batch: EventBatch): void {
+    const { subscriber, id, scan } = watch;
+    const scannedPart = scan?.cursor === undefined ? batch : filterUpToCursor(batch, scan.cursor);
+    const visibleBatch = scannedPart && this.#aclFilter.filterBatch(scannedPart, watch);
+    if (visibleBatch === undefined) return;
+    const page = { type: 'events', watch: id, batch: visibleBatch } as const;
+    subscriber.pushPage(page, estimateBytes(visibleBatch.events));
+  }
+
+  /**
+   * Sends one page of a snapshot. Between pages, events are sent for the nodes up to the cursor;
+   * changes beyond it are picked up when the scan gets there.
+   */
+  #sendSnapshotPage(watch: Watch): void {
+    const { subscriber, id, channel } = watch;
+    const { cursor, resync, isEpochChanged, restarted } = watch.scan!;
+    const { nodes, next } = readPage(this.#tree, channel, cursor, subscriber.binding);
+    const { revision } = this.#tree;
+    const complete = next === undefined;
+    const snapshotPage = { nodes, revision, complete, resync, isEpochChanged, restarted };
+    subscriber.pushPage({ type: 'snapshot', watch: id, ...snapshotPage }, estimateBytes(nodes));
+    watch.scan = complete ? undefined : { cursor: next, resync, isEpochChanged, restarted: false };
+    if (complete) return markCaughtUp(watch);
+    markLagging(watch, revision);
+    // Move the watch to the end of the map, so that snapshot pages are sent round-robin.
+    subscriber.watches.delete(id);
+    subscriber.watches.set(id, watch);
+  }
+}
+
+interface ChannelGroup extends EventTarget {
+  readonly watches: Watch[];
+}
+
+function groupByChannel(watches: readonly Watch[]): ChannelRouter<ChannelGroup> {
+  const groups = new ChannelRouter<ChannelGroup>();
+  for (const watch of watches) {
+    const { key, path, scope } = watch.channel;
+    const group = groups.get(scope, path);
+    if (group === undefined) groups.add({ key, path, scope, watches: [watch], pending: [] });
+    else group.watches.push(watch);
+  }
+  return groups;
+}
+
+function estimateBytes(
+  items: readonly { readonly path: string; readonly data: Uint8Array }[],
+): number {
+  let bytes = ITEM_BYTES;
+  for (const { path, data } of items) bytes += ITEM_BYTES + path.length + data.length;
+  return bytes;
+}
+
+/** Returns the events for paths that the snapshot scan has already passed. */
+function filterUpToCursor(batch: EventBatch, cursor: string): EventBatch | undefined {
+  const events = batch.events.filter(({ path }) => comparePaths(path, cursor) <= 0);
+  if (events.length === batch.events.length) return batch;
+  return events.length === 0 ? undefined : { revision: batch.revision, events };
+}
+
+/**
+ * Reads one snapshot page of the nodes that the client may see. A small set of children is returned
+ * in creation order; a large one is paged by name, which has a constant cost per page.
+ */
+function readPage(
+  tree: Tree,
+  channel: Channel,
+  cursorPath: string | undefined,
+  { identities, session }: Subscriber['binding'],
+): SnapshotPage {
+  const { path, scope } = channel;
+  const withData = scope !== 'names';
+  const limits = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, identities, withData };
+  if (scope === 'node') {
+    const node = tree.get(path);
+    const { rbac } = tree;
+    if (
+      node !== undefined &&
+      rbac.mode === 'enforce' &&
+      canWatchAsRegistrant(rbac, identities, channel)
+    ) {
+      const nodes = tree.isAllowedByNodeAcl(path, identities) ? [redactNode(session, node)] : [];
+      return { nodes, next: undefined };
+    }
+    return toVisiblePage(tree, identities, node && { nodes: [node], more: false });
+  }
+  if (scope === 'subtree')
+    return toVisiblePage(tree, identities, tree.subtree(path, { ...limits, after: cursorPath }));
+  const readerIdentities = scope === 'names' ? undefined : identities;
+  const isSmall = (tree.get(path)?.stat.childCount ?? 0) <= PAGE_NODES_MAX;
+  if (cursorPath === undefined && isSmall) {
+    const allChildren = tree.children(path, { ...limits, order: 'creation' });
+    if (allChildren === 'denied' || allChildren?.more !== true)
+      return toVisiblePage(tree, readerIdentities, allChildren);
+  }
+  const cursorName = cursorPath === undefined ? undefined : lastPathSegment(cursorPath);
+  return toVisiblePage(
+    tree,
+    readerIdentities,
+    tree.children(path, { ...limits, after: cursorName }),
+  );
+}
+
+/**
+ * Converts a page of nodes to a snapshot page, dropping the nodes that the client may not read. A
+ * listing may show their names, but a watch must not, because it includes node data.
+ */
+function toVisiblePage(
+  tree: Tree,
+  identities: Identities | undefined,
+  page: { readonly nodes: readonly TreeNode[]; readonly more: boolean } | 'denied' | undefined,
+): SnapshotPage {
+  if (page === undefined || page === 'denied') return EMPTY_PAGE;
+  const isReadable = ({ path }: TreeNode) =>
+    identities === undefined || tree.canRead(path, identities);
+  const nodes = page.nodes.filter(isReadable);
+  return { nodes, next: page.more ? page.nodes.at(-1)!.path : undefined };
+}
+
+function channelKey(scope: WatchScope, path: string): string {
+  return `${scope}:${path}`;
+}
+
+const SLASH = 0x2f;
+
+/**
+ * Finds the watch channels that an event matches, by path lookup. To avoid checking every ancestor,
+ * it looks up only the prefixes whose length equals that of some watched subtree root.
+ */
+class ChannelRouter<T extends EventTarget> {
+  readonly #byKey = new Map<string, T>();
+  /** Number of watched subtrees per root path length. */
+  readonly #subtreeRootLengths = new Map<number, number>();
+
+  get size(): number {
+    return this.#byKey.size;
+  }
+
+  get(scope: WatchScope, path: string): T | undefined {
+    return this.#byKey.get(channelKey(scope, path));
+  }
+
+  values(): Iterable<T> {
+    return this.#byKey.values();
+  }
+
+  add(target: T): void {
+    this.#byKey.set(target.key, target);
+    this.#countSubtreeRoot(target, 1);
+  }
+
+  delete(target: T): void {
+    if (this.#byKey.delete(target.key)) this.#countSubtreeRoot(target, -1);
+  }
+
+  /**
+   * Adds the event to the pending events of each watch channel that matches its path. A channel
+   * that receives its first pending event is appended to `matchedChannels`.
+   */
+  route(event: TreeEvent, matchedChannels: T[]): void {
+    const { path } = event;
+    const parent = parentPath(path);
+    addPending(this.get('node', path), event, matchedChannels);
+    if (parent !== undefined) this.#routeToParent(parent, event, matchedChannels);
+    for (const length of this.#subtreeRootLengths.keys())
+      if (isAncestorPrefix(path, length))
+        addPending(this.get('subtree', path.slice(0, length)), event, matchedChannels);
+  }
+
+  #routeToParent(parent: string, event: TreeEvent, matchedChannels: T[]): void {
+    addPending(this.get('children', parent), event, matchedChannels);
+    const type = visibleEventType(event);
+    if (type !== 'created' && type !== 'deleted') return;
+    const target = this.get('names', parent);
+    if (target !== undefined)
+      addPending(target, { ...event, stat: event.stat, data: NO_DATA }, matchedChannels);
+  }
+
+  #countSubtreeRoot({ scope, path }: EventTarget, delta: 1 | -1): void {
+    if (scope !== 'subtree') return;
+    const count = (this.#subtreeRootLengths.get(path.length) ?? 0) + delta;
+    if (count === 0) this.#subtreeRootLengths.delete(path.length);
+    else this.#subtreeRootLengths.set(path.length, count);
+  }
+}
+
+/**
+ * Returns whether the first `length` characters of the path are the path itself or one of its
+ * ancestors.
+ */
+function isAncestorPrefix(path: string, length: number): boolean {
+  if (length >= path.length) return length === path.length;
+  return length === 1 || path.charCodeAt(length) === SLASH;
+}
+
+function addPending<T extends EventTarget>(
+  target: T | undefined,
+  event: TreeEvent,
+  matchedChannels: T[],
+): void {
+  if (target === undefined) return;
+  if (target.pending.length === 0) matchedChannels.push(target);
+  target.pending.push(event);
+}

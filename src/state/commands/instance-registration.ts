@@ -1,0 +1,175 @@
+/**
+ * Applies the commands that register, update and deregister instances. Each registration is
+ * identified by its incarnation: the revision at which it was made. A restarted server may replace
+ * its own earlier registration, and requests that carry the old incarnation are then rejected.
+ */
+import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
+import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
+import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
+import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
+import { DELETE, type Override, WRITE } from '../../model/node.js';
+import { parentPath } from '../../model/path.js';
+import { type ApplyContext, rejected } from '../apply-context.js';
+import { formatEndpoint } from '../departed-instances.js';
+import type { NodeRecord } from '../node-table.js';
+import { checkCreatePath, ensureService } from './service-nodes.js';
+
+export function applyRegister(body: Register, context: ApplyContext): Outcome {
+  const path = instancePath(body.service, body.id);
+  if (!body.isStatic && context.session === undefined) return rejected('NO_SESSION', path);
+  const rejection = checkRegistration(body, context);
+  if (rejection !== undefined) return rejection;
+  const { data, address, port } = body;
+  const owner = body.isStatic ? NO_SESSION : context.session!.id;
+  const existing = context.state.nodes.get(path);
+  const stat =
+    existing === undefined
+      ? context.create(ensureService(body.service, context), {
+          path,
+          data,
+          owner,
+          ttlMs: 0,
+          acl: [],
+          incarnation: context.revision,
+          kind: body.isStatic ? 'persistent' : 'ephemeral',
+        })
+      : context.takeOver(existing, { data, owner, endpoint: { address, port } });
+  // Look up any operator override (drain or block). It is stored by instance id, so it also applies
+  // to a new registration with that id.
+  const override = context.state.overrides.get(path);
+  const claim = { path, stat, tookOver: existing !== undefined };
+  return { type: 'registered', ...claim, ...(override !== undefined && { override }) };
+}
+
+/**
+ * Returns a rejection if the registration is not possible now. It has no side effects, because it
+ * is also called as a pre-check.
+ */
+export function checkRegistration(
+  body: Register,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const path = instancePath(body.service, body.id);
+  const override = context.state.overrides.get(path);
+  if (isBlocked(override, context.time)) {
+    return rejected('DENIED', `${path} ${describeBlock(override, context.time)}`);
+  }
+  const existing = context.state.nodes.get(path);
+  if (existing !== undefined) return checkTakeover(body, existing, context);
+  const service = servicePath(body.service);
+  return checkCreatePath([parentPath(service)!, service, path], body.data.length, context);
+}
+
+export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcome {
+  const path = instancePath(body.service, body.id);
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (node.stat.incarnation !== body.incarnation) return rejected('REPLACED', path);
+  const isAllowed =
+    isOwnedBySender(node, context) ||
+    (isOwnershipWaived(node, context) && context.hasPermission(WRITE, node));
+  if (!isAllowed) return rejected('DENIED', path);
+  const rejection =
+    context.checkSuspectWrite(node) ?? context.checkQuota(path, body.data.length - node.dataLength);
+  return rejection ?? { type: 'set', stat: context.setData(node, body.data) };
+}
+
+/**
+ * Deregisters an instance. Subscribers see the cause `close` if its own session did so, `operator`
+ * for an operator, and `client` for any other client.
+ */
+export function applyDeregister(body: Deregister, context: ApplyContext): Outcome {
+  const path = instancePath(body.service, body.id);
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  const isAnyIncarnation = body.incarnation === NO_INDEX;
+  if (!isAnyIncarnation && node.stat.incarnation !== body.incarnation)
+    return rejected('REPLACED', path);
+  const isOperator = body.actor !== '';
+  const isExternalRequest = isOperator || isOwnershipWaived(node, context);
+  const isAllowed =
+    isOwnedBySender(node, context) ||
+    (isExternalRequest && context.hasPermission(DELETE, node.parent!));
+  if (!isAllowed) return rejected('DENIED', path);
+  if (node.childCount > 0) return rejected('NOT_EMPTY', path);
+  if (isOperator) {
+    context.audit('deregister', `${body.service}/${body.id}`, body);
+  }
+  context.delete(
+    node,
+    isOperator ? 'operator' : isOwnedBySender(node, context) ? 'close' : 'client',
+  );
+  return { type: 'deleted' };
+}
+
+function checkTakeover(
+  body: Register,
+  existing: NodeRecord,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { path } = existing;
+  if (!isOwnedBySender(existing, context) && !context.hasPermission(WRITE, existing))
+    return rejected('DENIED', path);
+  const isClaimable = existing.kind === 'persistent' || existing.kind === 'ephemeral';
+  if (!isClaimable) return rejected('NODE_EXISTS', path);
+  if (existing.childCount > 0) return rejected('NOT_EMPTY', path);
+  return (
+    (body.takeover ? undefined : checkIdInUse(body, existing, context)) ??
+    context.checkQuota(path, body.data.length - existing.dataLength)
+  );
+}
+
+/**
+ * Returns ID_IN_USE unless the existing registration belongs to the same session, belongs to a
+ * disconnected session, or has the same address and port.
+ */
+function checkIdInUse(
+  body: Register,
+  existing: NodeRecord,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const owner = context.state.ownerOf(existing);
+  if (owner !== undefined && (owner === context.session || owner.detached)) return undefined;
+  if (hasAddress(existing, body)) return undefined;
+  const hostPort = decodeHostPort(existing.data);
+  return rejected('ID_IN_USE', hostPort === undefined ? existing.path : formatEndpoint(hostPort));
+}
+
+/** Returns whether the node holds an instance with this address and port. */
+export function hasAddress(
+  { data }: NodeRecord,
+  { address, port }: Pick<Register, 'address' | 'port'>,
+): boolean {
+  const hostPort = decodeHostPort(data);
+  return hostPort?.address === address && hostPort.port === port;
+}
+
+/**
+ * Returns whether the sender's session owns the instance. An owner may always change its instance,
+ * regardless of ACLs.
+ */
+function isOwnedBySender(node: NodeRecord, context: ApplyContext): boolean {
+  return node.owner !== NO_SESSION && node.owner === context.envelope.session;
+}
+
+/**
+ * Returns whether the request may change an instance that its session does not own. This is the
+ * case if the instance is static (has no owner session) or the request was sent without a session.
+ */
+function isOwnershipWaived(node: NodeRecord, context: ApplyContext): boolean {
+  return node.owner === NO_SESSION || context.envelope.session === NO_SESSION;
+}
+
+/** Returns whether an operator has deregistered the id and still blocks it from registering. */
+export function isBlocked(override: Override | undefined, time: number): override is Override {
+  if (override?.action !== 'deregister') return false;
+  return override.until === 0 || override.until > time;
+}
+
+function describeBlock({ actor, reason, until }: Override, time: number): string {
+  const author = actor === '' ? 'an operator' : actor;
+  const reasonText = reason === '' ? '' : ` (${reason})`;
+  const durationText =
+    until === 0 ? 'until it is unblocked' : `for another ${Math.ceil((until - time) / 1000)} s`;
+  return `was deregistered by ${author}${reasonText}, ${durationText}`;
+}

@@ -1,0 +1,110 @@
+/**
+ * Creates the nodes of a service on demand, with its first instance or its first settings, and
+ * applies settings changes.
+ */
+import { isServicesRoot, servicePath } from '../../codec/instance.js';
+import { ANY_VERSION, type SetSettings } from '../../model/command.js';
+import type { RejectedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
+import { NO_SESSION } from '../../model/id-types.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import { CREATE, WRITE } from '../../model/node.js';
+import { parentPath } from '../../model/path.js';
+import { type ApplyContext, NO_INCARNATION, rejected } from '../apply-context.js';
+import { NO_DATA } from '../node-row-allocator.js';
+import type { NodeRecord } from '../node-table.js';
+
+/**
+ * Returns a rejection if the missing nodes among `paths` cannot be created. Call it before creating
+ * any of them.
+ */
+export function checkCreatePath(
+  paths: readonly string[],
+  bytes: number,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { nodes } = context.state;
+  const missingPaths = paths.filter((path) => nodes.get(path) === undefined);
+  const nearestAncestor = nodes.get(
+    paths[paths.length - missingPaths.length - 1] ?? extractNamespaceRoot(paths[0]!),
+  )!;
+  if (nearestAncestor.kind === 'ephemeral')
+    return rejected('NO_CHILDREN_FOR_EPHEMERALS', nearestAncestor.path);
+  if (!context.hasPermission(CREATE, nearestAncestor))
+    return rejected('DENIED', nearestAncestor.path);
+  return context.hasQuotas ? context.checkQuotaForCreate(missingPaths, bytes) : undefined;
+}
+
+/**
+ * Returns the service's node, creating it if needed. It is a container, so it is reaped after its
+ * last instance is gone unless it has settings.
+ */
+export function ensureService(
+  service: string,
+  context: ApplyContext,
+  data: Uint8Array = NO_DATA,
+): NodeRecord {
+  const path = servicePath(service);
+  const servicesPath = parentPath(path)!;
+  const services = ensureNode(servicesPath, context.state.nodes.get(parentPath(servicesPath)!)!, {
+    context,
+    data: NO_DATA,
+  });
+  return ensureNode(path, services, { context, data });
+}
+
+function ensureNode(
+  path: string,
+  parent: NodeRecord,
+  { context, data }: { readonly context: ApplyContext; readonly data: Uint8Array },
+): NodeRecord {
+  const { nodes } = context.state;
+  if (nodes.get(path) === undefined) {
+    context.create(parent, {
+      path,
+      data,
+      kind: isServicesRoot(path) ? 'persistent' : 'container',
+      owner: NO_SESSION,
+      ttlMs: 0,
+      acl: [],
+      incarnation: NO_INCARNATION,
+    });
+  }
+  return nodes.get(path)!;
+}
+
+/** Replaces a service's settings, which are the data of its node, by compare-and-set. */
+export function applySettings(
+  body: SetSettings,
+  context: ApplyContext,
+): SetDataOutcome | RejectedOutcome {
+  const path = servicePath(body.service);
+  const node = context.state.nodes.get(path);
+  const rejection =
+    node === undefined
+      ? checkNewServiceSettings(body, path, context)
+      : checkSettingsUpdate(body, node, context);
+  if (rejection !== undefined) return rejection;
+  context.audit('settings', body.service, body);
+  if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
+  return { type: 'set', stat: ensureService(body.service, context, body.data).stat };
+}
+
+function checkNewServiceSettings(
+  { version, data }: SetSettings,
+  path: string,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  if (version > 0) return rejected('BAD_VERSION', path);
+  return checkCreatePath([parentPath(path)!, path], data.length, context);
+}
+
+function checkSettingsUpdate(
+  { version, data }: SetSettings,
+  node: NodeRecord,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { path } = node;
+  if (!context.hasPermission(WRITE, node)) return rejected('DENIED', path);
+  if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
+  return context.checkQuota(path, data.length - node.dataLength);
+}

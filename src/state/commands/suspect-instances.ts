@@ -1,0 +1,247 @@
+/**
+ * Applies the commands that manage suspects: instances that timed out but may still be alive
+ * (`state/suspect-instances.ts`). A suspect can be listed (shown in the catalog), unlisted (tracked but not
+ * shown) or removed.
+ */
+
+import { quotaKey } from '../../admission/fair-share.js';
+import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
+import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
+import {
+  decodeSpec,
+  instancePath,
+  isInstancePath,
+  isServicesRoot,
+  markAsSuspect,
+  servicePath,
+} from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import type {
+  DropSuspects,
+  ExpireSession,
+  ReportTimeout,
+  UpdateSuspect,
+} from '../../model/command.js';
+import type { DoneOutcome, RejectedOutcome, RemovedOutcome } from '../../model/command-outcome.js';
+import type { TreeEvent } from '../../model/event.js';
+import { asRevision, asSessionId } from '../../model/id-types.js';
+import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { DELETE } from '../../model/node.js';
+import { comparePaths, parentPath } from '../../model/path.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { isInstance, type NodeRecord } from '../node-table.js';
+import { createPlaceholderSession, endSessionKeepingInstances } from '../placeholder-sessions.js';
+import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
+import type { SessionRecord } from '../sessions.js';
+import { isBlocked } from './instance-registration.js';
+
+/**
+ * Ends a session that timed out. Its service instances are tracked as suspects, because they may
+ * still be alive. All its other ephemeral nodes are deleted.
+ */
+export function timeOutSession(
+  session: SessionRecord,
+  body: ExpireSession,
+  context: ApplyContext,
+): void {
+  const listedData = new Map<NodeRecord, Uint8Array>();
+  for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
+    const timeout = { source: 'session', timeoutMs: session.timeoutMs } as const;
+    const data = beginSuspect(node, timeout, context);
+    if (data !== undefined && body.suspects === 'listed') listedData.set(node, data);
+  }
+  const id = asSessionId(context.revision);
+  const placeholderOptions = { id, placeholderKind: 'loss', cause: body.cause } as const;
+  const hasPlaceholder = endSessionKeepingInstances(
+    session,
+    { ...placeholderOptions, getRetainedData: (node) => listedData.get(node) },
+    context,
+  );
+  const placeholderSession = hasPlaceholder ? id : undefined;
+  context.sessionChange = {
+    type: 'ended',
+    session: session.id,
+    cause: body.cause,
+    placeholderSession,
+  };
+}
+
+/**
+ * Applies a report that an instance's health probe timed out. The instance stays in the catalog,
+ * marked as suspect (possibly still alive), until the leader decides whether to keep serving it.
+ */
+export function applyReportTimeout(
+  body: ReportTimeout,
+  context: ApplyContext,
+): DoneOutcome | RejectedOutcome {
+  const path = instancePath(body.service, body.id);
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (context.session === undefined || node.owner !== context.session.id)
+    return rejected('DENIED', path);
+  const spec = decodeSpec(body.service, body.id, node.data);
+  if (spec?.state !== 'UP' || spec.suspect === true) return DONE;
+  // Check now that the instance's JSON still fits the node size limit when marked DOWN, because it
+  // is written that way if the leader later stops serving the instance.
+  const downData = markAsSuspect(node.data, { state: 'DOWN' });
+  if (downData === undefined) return DONE;
+  const listedData = beginSuspect(node, { source: 'probe', timeoutMs: body.timeoutMs }, context);
+  context.setData(node, listedData ?? downData, 'loss');
+  return DONE;
+}
+
+/**
+ * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
+ * with the suspect flag added. Returns undefined if the instance does not qualify.
+ */
+function beginSuspect(
+  node: NodeRecord,
+  { source, timeoutMs }: Pick<SuspectRow, 'source' | 'timeoutMs'>,
+  context: ApplyContext,
+): Uint8Array | undefined {
+  const { state, revision, time } = context;
+  const { path, data, access } = node;
+  const { identities } = state.ownerOf(node)!;
+  if (!isInstance(node) || !state.suspects.hasCapacity(node)) return undefined;
+  if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
+  const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
+  if (!isStillAuthorized({ path, identities, claimRevision }, context)) return undefined;
+  const markedData = markAsSuspect(data, { source });
+  if (markedData === undefined) return undefined;
+  const acl = access.entries;
+  const row = { path, source, revision, time, timeoutMs, claimRevision, data, acl, identities };
+  state.suspects.add({ table: 'suspect', ...row });
+  return markedData;
+}
+
+/**
+ * Returns whether the instance's owner may still register it. An instance that timed out because
+ * its token was revoked or expired must not become a suspect.
+ */
+function isStillAuthorized(
+  { path, identities, claimRevision }: Pick<SuspectRow, 'path' | 'identities' | 'claimRevision'>,
+  { state: { rbac }, time }: ApplyContext,
+): boolean {
+  if (hasInvalidToken({ identities, revision: claimRevision }, rbac, time)) return false;
+  return (
+    rbac.mode !== 'enforce' || identities.length === 0 || canKeepInstance(path, identities, rbac)
+  );
+}
+
+export function applyUpdateSuspect(
+  { path, revision, action }: UpdateSuspect,
+  context: ApplyContext,
+): DoneOutcome {
+  const row = context.state.suspects.get(path);
+  if (row?.revision !== revision) return DONE;
+  if (action === 'unlist') unlistSuspect(row, context);
+  else if (action === 'end' || !listSuspect(row, context)) endSuspect(row, context);
+  return DONE;
+}
+
+/**
+ * Puts a suspect (a timed-out instance that may still be alive) back in the catalog. Returns false
+ * if that is not allowed, for example because an operator blocked it.
+ */
+function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
+  const { path, source, acl, identities } = row;
+  const { nodes, overrides } = context.state;
+  const node = nodes.get(path);
+  const data = markAsSuspect(row.data, { source });
+  if (data === undefined || !isStillAuthorized(row, context)) return false;
+  if (node !== undefined) {
+    if (source === 'probe') context.setData(node, data, 'loss');
+    return true;
+  }
+  const service = nodes.get(parentPath(path)!);
+  if (service === undefined || service.kind === 'ephemeral') return false;
+  if (isBlocked(overrides.get(path), context.time)) return false;
+  if (context.hasQuotas && context.checkQuotaForCreate([path], data.length) !== undefined)
+    return false;
+  const id = asSessionId(context.revision);
+  const namespace = toNamespaceName(extractNamespaceRoot(path));
+  const { member } = context.envelope.origin;
+  const owner = { member, namespace, quotaKey: quotaKey(identities), identities };
+  createPlaceholderSession(owner, { id, placeholderKind: 'loss' }, context);
+  const claim = { owner: id, ttlMs: 0, incarnation: context.revision };
+  context.create(service, { path, data, kind: 'ephemeral', acl, ...claim }, 'loss');
+  context.sessionChange = { type: 'opened', session: id, epoch: 1 };
+  return true;
+}
+
+function unlistSuspect({ path, source, data }: SuspectRow, context: ApplyContext): void {
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return;
+  if (source === 'session') context.delete(node, 'loss');
+  else if (isListed(node)) context.setData(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
+}
+
+function isListed({ data }: NodeRecord): boolean {
+  return decodeSpec('', '', data)?.suspect === true;
+}
+
+function endSuspect(row: SuspectRow, context: ApplyContext): void {
+  unlistSuspect(row, context);
+  context.state.suspects.remove(row.path);
+}
+
+/**
+ * Stops tracking the timed-out instances (suspects) that this log entry has made obsolete: those
+ * whose node or service a client replaced or deleted, and those with the same address and port as a
+ * newly registered instance. It runs after every command, because plain node writes can register
+ * instances too.
+ */
+export function endObsoleteSuspects(context: ApplyContext): void {
+  const { suspects } = context.state;
+  if (suspects.size === 0) return;
+  // Iterate over a copy: removing a suspect appends events, which do not need to be checked.
+  for (const event of [...context.events]) {
+    if (event.type === 'overridden') continue;
+    if (isInstancePath(event.path)) endByInstanceEvent(event, context);
+    else if (isServiceDeleted(event))
+      for (const { path } of suspects.inService(event.path)) suspects.remove(path);
+  }
+}
+
+function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
+  const { suspects, sessions } = context.state;
+  const { type, path, stat } = event;
+  const row = suspects.get(path);
+  if (row?.revision === context.revision) return;
+  if (type !== 'deleted' && sessions.get(stat.owner)?.placeholderKind === 'loss') return;
+  suspects.remove(path);
+  if (type === 'deleted' || event.cause === 'loss') return;
+  for (const sameAddressSuspect of suspects.findByAddress(event))
+    endSuspect(sameAddressSuspect, context);
+}
+
+function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {
+  return type === 'deleted' && cause !== 'reap' && isServicesRoot(parentPath(path));
+}
+
+/**
+ * Removes all suspects of a service: the instances that timed out or were restored from a backup,
+ * and have not registered again.
+ */
+export function applyDropSuspects(
+  body: DropSuspects,
+  context: ApplyContext,
+): RemovedOutcome | RejectedOutcome {
+  const { state } = context;
+  const path = servicePath(body.service);
+  const service = state.nodes.get(path);
+  const rows = state.suspects.inService(path).sort((a, b) => comparePaths(a.path, b.path));
+  if (service === undefined && rows.length === 0) return rejected('NO_NODE', path);
+  if (service !== undefined && !context.hasPermission(DELETE, service))
+    return rejected('DENIED', path);
+  const instances: NodeRecord[] = [];
+  service?.children?.appendTo(instances);
+  const placeholderNodes = instances.filter(
+    (node) => state.ownerOf(node)?.placeholderKind !== undefined,
+  );
+  const removedCount = new Set([...placeholderNodes, ...rows].map((suspect) => suspect.path)).size;
+  if (removedCount > 0) context.audit('deregister', body.service, body);
+  for (const node of placeholderNodes) context.delete(node, 'operator');
+  for (const row of rows) endSuspect(row, context);
+  return { type: 'removed', nodes: removedCount };
+}

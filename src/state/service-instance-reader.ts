@@ -1,0 +1,183 @@
+/**
+ * Read-only access to each service's instances and suspects (timed-out instances that may still be
+ * alive), for the leader and for queries.
+ */
+
+import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
+import { buildInstance, decodeInstance, decodeSpec, SERVICES_ROOT } from '../codec/instance.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
+import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
+import type { Instance } from '../model/instance.js';
+import { qualifyPath } from '../model/namespace.js';
+import { lastPathSegment, parentPath } from '../model/path.js';
+import { readStatField } from './node-row-allocator.js';
+import { isInstance, type NodeRecord } from './node-table.js';
+import type { TreeState } from './state-tables.js';
+import { addressKey } from './suspect-instances.js';
+
+/**
+ * The fields of a registered instance that the leader uses to decide whether to keep serving the
+ * service's timed-out instances. `state` reflects any operator drain.
+ */
+export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspect'> {
+  readonly path: string;
+  /** The owning session, or `NO_SESSION` for a static instance. */
+  readonly owner: SessionId;
+}
+
+export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
+  readonly path: string;
+  readonly row: SuspectRow;
+  /** When the instance timed out, in Unix milliseconds by the leader's clock. */
+  readonly timedOutAt: number;
+  /**
+   * Whether the timed-out instance is currently in the catalog, and therefore returned by
+   * discovery.
+   */
+  readonly isListed: boolean;
+}
+
+/**
+ * Identifies an instance registration that uses a given address and port: its owning session and
+ * the revision at which it registered.
+ */
+export interface AddressClaim {
+  readonly owner: SessionId;
+  readonly claimRevision: Revision;
+}
+
+const getReportedState = memoizeWeak(({ data }: SuspectRow) => {
+  const { state = 'DOWN', tags = {} } = decodeSpec('', '', data) ?? {};
+  return { state, tags };
+});
+
+export class ServiceMembers {
+  readonly #state: TreeState;
+  /** Cache of decoded instances, which avoids parsing a node's JSON again while it is unchanged. */
+  readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
+  readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
+
+  constructor(state: TreeState) {
+    this.#state = state;
+  }
+
+  get hasSuspects(): boolean {
+    return this.#state.suspects.size > 0;
+  }
+
+  /**
+   * Returns the paths of the services that have suspects (timed-out instances that may still be
+   * alive).
+   */
+  servicesWithSuspects(): Iterable<string> {
+    return this.#state.suspects.services();
+  }
+
+  /**
+   * Yields the instances of the service at this path. They are decoded lazily, and the iterator is
+   * valid until the next change.
+   */
+  *instances(service: string): Iterable<ServiceMember> {
+    for (const node of iterateChildren(this.#state.nodes.get(service))) {
+      const member = this.#getMember(node);
+      if (member !== undefined) yield member;
+    }
+  }
+
+  /** The paths of the instances that a session owns. */
+  *pathsOwnedBy(session: SessionId): Iterable<string> {
+    for (const node of this.#state.sessions.get(session)?.ephemerals ?? [])
+      if (isInstance(node)) yield node.path;
+  }
+
+  /**
+   * Returns the suspects (timed-out instances that may still be alive) of the service at this path,
+   * in unspecified order.
+   */
+  suspects(service: string): SuspectInfo[] {
+    const { suspects, nodes } = this.#state;
+    return suspects.inService(service).map((row) => {
+      const { path, source, time } = row;
+      const node = nodes.get(path);
+      const isListed =
+        node !== undefined && (source === 'session' || this.#getMember(node)?.suspect === true);
+      const { state, tags } = this.#applyOverride(path, getReportedState(row));
+      return { state, tags, path, row, timedOutAt: time, isListed };
+    });
+  }
+
+  /**
+   * Rebuilds a timed-out instance from the data saved before its timeout, flagged as suspect and
+   * with any operator drain applied.
+   */
+  toInstance({ path, data, revision, claimRevision }: SuspectRow): Instance {
+    const { nodes, overrides } = this.#state;
+    const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
+    const defaultStatFields = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
+    const stat = nodes.get(path)?.stat ?? {
+      ...defaultStatFields,
+      modifyRevision: revision,
+      incarnation: claimRevision,
+    };
+    const override = overrides.get(path);
+    return buildInstance({ ...spec, suspect: true }, { stat, ...(override && { override }) });
+  }
+
+  /**
+   * Returns the registrations in a namespace that were written after `time`, grouped by address and
+   * port. Timed-out instances are skipped. It visits every instance node but parses only those that
+   * it returns.
+   */
+  claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
+    const { nodes, suspects } = this.#state;
+    const claims = new Map<string, AddressClaim[]>();
+    for (const service of iterateChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
+      for (const node of iterateChildren(service)) {
+        if (readStatField(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined)
+          continue;
+        const { owner, createRevision, incarnation } = node.stat;
+        const claimRevision = createRevision > incarnation ? createRevision : incarnation;
+        const key = this.#getAddressKey(node);
+        if (!claims.has(key)) claims.set(key, []);
+        claims.get(key)!.push({ owner, claimRevision });
+      }
+    return claims;
+  }
+
+  #getAddressKey(node: NodeRecord): string {
+    const revision = readStatField(node, 'modifyRevision');
+    const cachedAddress = this.#addresses.get(node);
+    if (cachedAddress?.revision === revision) return cachedAddress.key;
+    const key = addressKey(node);
+    this.#addresses.set(node, { revision, key });
+    return key;
+  }
+
+  #getMember(node: NodeRecord): ServiceMember | undefined {
+    const revision = readStatField(node, 'modifyRevision');
+    let cacheEntry = this.#decoded.get(node);
+    if (cacheEntry?.revision !== revision) {
+      cacheEntry = { revision, ...decodeMember(node) };
+      this.#decoded.set(node, cacheEntry);
+    }
+    return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
+  }
+
+  #applyOverride<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {
+    const isDrained = this.#state.overrides.get(path) !== undefined;
+    return isDrained ? { ...instance, state: 'DRAINING' } : instance;
+  }
+}
+
+function decodeMember(node: NodeRecord): { member?: ServiceMember } {
+  const { path, data, stat } = node;
+  const instance = decodeInstance({ path, data, stat });
+  if (instance === undefined) return {};
+  const { state, tags, suspect } = instance;
+  return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };
+}
+
+function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRecord> {
+  const cursor = node?.children?.cursor();
+  for (let child = cursor?.next(); child !== undefined; child = cursor!.next()) yield child;
+}

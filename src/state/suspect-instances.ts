@@ -1,0 +1,142 @@
+/**
+ * The table of suspects: instances that timed out recently but may still be alive. Each row holds
+ * everything needed to put the instance back into the catalog. The leader decides whether a suspect
+ * is *listed*, that is, returned by discovery (`server/leader/suspect-monitor.ts`).
+ *
+ * - After a session timeout, a listed suspect's node is owned by a clientless placeholder session
+ *   (`placeholder-sessions.ts`). An unlisted suspect has no node.
+ * - After a health probe timeout, the node stays with its session. It is UP while listed, otherwise
+ *   DOWN.
+ */
+
+import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
+import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
+import { decodeHostPort } from '../codec/instance.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
+import { comparePaths, parentPath, ROOT } from '../model/path.js';
+import { formatEndpoint } from './departed-instances.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
+
+type SuspectRecord = RetainedRow<SuspectRow>;
+type SuspectIndex = Map<string, Set<SuspectRecord>>;
+
+export class SuspectTable {
+  readonly #tracker: DirtyTracker;
+  readonly #byPath = new Map<string, SuspectRecord>();
+  readonly #byService: SuspectIndex = new Map();
+  readonly #byAddress: SuspectIndex = new Map();
+  readonly #perNamespace = new UsageCounter();
+  #bytes = 0;
+
+  constructor(tracker: DirtyTracker) {
+    this.#tracker = tracker;
+  }
+
+  get size(): number {
+    return this.#byPath.size;
+  }
+
+  records(): Iterable<SuspectRecord> {
+    return this.#byPath.values();
+  }
+
+  get(path: string): SuspectRow | undefined {
+    return this.#byPath.get(path)?.row;
+  }
+
+  /**
+   * Returns the paths of the services that have suspects (timed-out instances that may still be
+   * alive).
+   */
+  services(): Iterable<string> {
+    return this.#byService.keys();
+  }
+
+  /**
+   * Returns the timed-out instances (suspects) of the service at this path. The order is not
+   * deterministic across members, so sort the result before using it to change state.
+   */
+  inService(service: string): SuspectRow[] {
+    return [...(this.#byService.get(service) ?? [])].map(({ row }) => row);
+  }
+
+  /**
+   * Returns the timed-out instances (suspects) that have the same namespace, address and port as
+   * this node, sorted by path.
+   */
+  findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
+    const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);
+    return rows.sort((a, b) => comparePaths(a.path, b.path));
+  }
+
+  /**
+   * Returns whether another timed-out instance fits within the table's count and byte limits, and
+   * within its namespace's fair share of them.
+   */
+  hasCapacity({ path, data }: Pick<SuspectRow, 'path' | 'data'>): boolean {
+    const root = extractNamespaceRoot(path);
+    const usage = {
+      limit: SUSPECTS_MAX,
+      used: this.size,
+      usedByClient: this.#perNamespace.get(root),
+    };
+    const fitsByteLimit = this.#bytes + data.length <= SUSPECT_BYTES_MAX;
+    return fitsByteLimit && withinFairShare(usage, () => root === ROOT);
+  }
+
+  add(row: SuspectRow): void {
+    this.remove(row.path);
+    this.#tracker.addUnhashedBytes(row.data.length);
+    this.#tracker.markCreated(this.load(row));
+  }
+
+  load(row: SuspectRow): TrackedRow {
+    // Copy the data. It is a slice of a larger shared buffer, which this row would otherwise keep
+    // from being garbage collected.
+    const record = new RetainedRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
+    this.#byPath.set(row.path, record);
+    addTo(this.#byService, parentPath(row.path)!, record);
+    addTo(this.#byAddress, addressKey(row), record);
+    this.#adjustUsage(row, 1);
+    return record;
+  }
+
+  remove(path: string): void {
+    const record = this.#byPath.get(path);
+    if (record === undefined) return;
+    this.#tracker.markRemoved(record);
+    this.#byPath.delete(path);
+    removeFrom(this.#byService, parentPath(path)!, record);
+    removeFrom(this.#byAddress, addressKey(record.row), record);
+    this.#adjustUsage(record.row, -1);
+  }
+
+  removeWhere(matches: (row: SuspectRow) => boolean): void {
+    for (const { row } of [...this.records()]) if (matches(row)) this.remove(row.path);
+  }
+
+  #adjustUsage({ path, data }: SuspectRow, delta: 1 | -1): void {
+    this.#perNamespace.add(extractNamespaceRoot(path), delta);
+    this.#bytes += delta * data.length;
+  }
+}
+
+/**
+ * Returns an index key that is equal for instances with the same address and port in the same
+ * namespace.
+ */
+export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
+  const hostPort = decodeHostPort(data);
+  return hostPort === undefined ? '' : `${extractNamespaceRoot(path)} ${formatEndpoint(hostPort)}`;
+}
+
+function addTo(index: SuspectIndex, key: string, record: SuspectRecord): void {
+  index.set(key, (index.get(key) ?? new Set()).add(record));
+}
+
+function removeFrom(index: SuspectIndex, key: string, record: SuspectRecord): void {
+  const records = index.get(key)!;
+  records.delete(record);
+  if (records.size === 0) index.delete(key);
+}

@@ -1,0 +1,331 @@
+/** The table of a service's instances, with expandable rows and per-instance actions. */
+
+import { signal } from '@preact/signals';
+import { useRef } from 'preact/hooks';
+import { describeLatency } from '../format/units.js';
+import type {
+  DepartedInstanceRow,
+  InstanceRow,
+  ServiceRow,
+  ServiceView,
+} from '../model/ui-views.js';
+import { confirmDeregister, confirmDrain, undrain } from './actions.js';
+import { formatActor } from './actor-name.js';
+import { Command, formatCommand } from './cli-command.js';
+import { ActionButton } from './confirm-dialog.js';
+import { CopyButton } from './copy-button.js';
+import { isHealthyRow } from './health-display.js';
+import { formatInteger, formatPercent } from './number-format.js';
+import { buildHref, currentRoute, updateQuery } from './router.js';
+import { type StableRow, useStableList } from './stable-list.js';
+import { Icon, type IconName } from './status-icons.js';
+import { Age, Moment } from './time-display.js';
+import type { Listing } from './view-feed.js';
+
+/** The IDs of the instances selected to be drained together. */
+export const selectedIds = signal<ReadonlySet<string>>(new Set());
+
+const ICON_BY_STATE: Readonly<Record<InstanceRow['state'], IconName>> = {
+  UP: 'up',
+  STARTING: 'starting',
+  DRAINING: 'draining',
+  DOWN: 'down',
+};
+
+export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
+  const tableRef = useRef<HTMLTableElement>(null);
+  const { find, state, group = '' } = currentRoute.value.query;
+  const subject = `${view.service.name} ${find} ${state}`;
+  const { rows, updateNotice } = useStableList(tableRef, view.instances, ({ id }) => id, subject);
+  const departures = view.departures.filter(({ hasReturned }) => !hasReturned);
+  const isFiltered = view.matching < view.service.instances;
+  if (rows.length === 0 && isFiltered) return <NoMatchNotice service={view.service} />;
+  if (rows.length === 0 && departures.length === 0) return null;
+  const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
+  const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
+  return (
+    <>
+      {updateNotice}
+      <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
+        <thead>
+          <tr>
+            <th>State</th>
+            <th>Instance</th>
+            <th class="wide">Address</th>
+            <th class="wide">Zone</th>
+            <th class="wide">Version</th>
+            <th class="wide">Registered</th>
+            {hasCalls && <th class="wide number">Failed</th>}
+            {hasCalls && <th class="wide number">p99</th>}
+            <th>
+              <span class="visually-hidden">Actions</span>
+            </th>
+          </tr>
+        </thead>
+        {!isFiltered && group === '' && departures.length > 0 && (
+          <tbody>
+            {departures.map((departure) => (
+              <DepartedRow
+                key={`${departure.id} ${departure.time}`}
+                departures={departure}
+                view={view}
+                hasCalls={hasCalls}
+              />
+            ))}
+          </tbody>
+        )}
+        {[...groups].map(([name, groupRows]) => (
+          <tbody key={name}>
+            {group !== '' && (
+              <tr class="group">
+                <th colSpan={9} scope="rowgroup">
+                  {group === 'address' ? 'host' : group} {name || 'not set'}{' '}
+                  <span class="faint">{formatGroupSummary(groupRows)}</span>
+                  {view.frame.may.operate && <DrainGroup view={view} rows={groupRows} />}
+                </th>
+              </tr>
+            )}
+            {groupRows.map(({ row, isRemoved }) => (
+              <InstanceTableRow
+                key={row.id}
+                row={row}
+                isRemoved={isRemoved}
+                view={view}
+                hasCalls={hasCalls}
+              />
+            ))}
+          </tbody>
+        ))}
+      </table>
+    </>
+  );
+}
+
+function NoMatchNotice({ service }: { readonly service: ServiceRow }) {
+  return (
+    <p class="empty">
+      <b>No instance matches.</b>{' '}
+      <a href={buildHref('services', [service.name])}>
+        Show all {formatInteger(service.instances)}
+      </a>
+    </p>
+  );
+}
+
+export function NoInstancesNotice({ name }: { readonly name: string }) {
+  return (
+    <div class="empty">
+      <p>
+        <b>{name} has no instances.</b> If the service is no longer needed, delete it:
+      </p>
+      <Command text={formatCommand(['tree', 'rm', `/services/${name}`])} />
+    </div>
+  );
+}
+
+type Grouping = 'zone' | 'version' | 'address';
+type Rows = readonly StableRow<InstanceRow>[];
+
+function groupRowsBy(rows: Rows, groupingField: Grouping): Map<string, Rows> {
+  const names = [...new Set(rows.map(({ row }) => row[groupingField]))].sort();
+  return new Map(
+    names.map((name) => [name, rows.filter(({ row }) => row[groupingField] === name)]),
+  );
+}
+
+function formatGroupSummary(rows: Rows): string {
+  const upCount = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
+  return `${upCount} of ${rows.length} UP`;
+}
+
+/**
+ * A button that drains all instances of a group, such as a host or zone that is due for
+ * maintenance.
+ */
+function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows: Rows }) {
+  const drainable = rows.filter(({ row, isRemoved }) => !isRemoved && row.override === undefined);
+  if (drainable.length < 2) return null;
+  const instances = drainable.map(({ row }) => row);
+  return (
+    <ActionButton onClick={() => confirmDrain(view.service, instances)}>
+      Drain these {drainable.length}
+    </ActionButton>
+  );
+}
+
+/** The props shared by all rows of the table. */
+interface RowContext {
+  readonly view: ServiceView;
+  readonly hasCalls: boolean;
+}
+
+function DepartedRow({
+  departures,
+  view,
+  hasCalls,
+}: RowContext & { readonly departures: DepartedInstanceRow }) {
+  const { id, address, port, time, reason } = departures;
+  return (
+    <tr class="gone">
+      <td>
+        <Icon name="gone" />
+        gone
+      </td>
+      <th scope="row">
+        <bdi>{id}</bdi>
+      </th>
+      <td class="wide code">{`${address}:${port}`}</td>
+      <td colSpan={hasCalls ? 5 : 3} class="wide">
+        {reason} <Moment at={time} />
+      </td>
+      <td class="actions">
+        <a href={buildHref('services', [view.service.name], { tab: 'departures' })}>
+          Why<span class="visually-hidden"> did {id} leave</span>
+          <Icon name="next" />
+        </a>
+      </td>
+    </tr>
+  );
+}
+
+function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
+  const { id, state, isSuspect, address, port, zone, version, joined, calls } = row;
+  const isOpen = currentRoute.value.query.open === id;
+  return (
+    <>
+      <tr class={isRemoved ? 'gone' : `is-${state}`}>
+        <td>
+          <Icon name={isRemoved ? 'gone' : isSuspect ? 'suspect' : ICON_BY_STATE[state]} />
+          {isRemoved ? 'gone' : isSuspect ? 'SUSPECT' : state}
+        </td>
+        <th scope="row">
+          <button
+            type="button"
+            class="open"
+            aria-expanded={isOpen}
+            onClick={() => updateQuery({ open: isOpen ? '' : id })}
+          >
+            <bdi>{id}</bdi>
+            <Icon name="next" />
+          </button>
+          {row.override && <OverrideNote override={row.override} />}
+        </th>
+        <td class="wide code">{`${address}:${port}`}</td>
+        <td class="wide">{zone}</td>
+        <td class="wide">{version}</td>
+        <td class="wide faint">
+          <Age of={joined} key={joined} /> ago
+        </td>
+        {hasCalls && <td class="wide number">{calls && formatPercent(calls.failedShare)}</td>}
+        {hasCalls && <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>}
+        <td class="actions">{!isRemoved && <RowActions row={row} view={view} />}</td>
+      </tr>
+      {isOpen && (
+        <tr class="opened">
+          <td colSpan={9}>
+            <InstanceDetails row={row} view={view} />
+          </td>
+        </tr>
+      )}
+    </>
+  );
+}
+
+/** Shows who set an instance's override, why, and until when. */
+function OverrideNote({ override }: { readonly override: NonNullable<InstanceRow['override']> }) {
+  const { action, actor, reason, until } = override;
+  return (
+    <p class="override-note">
+      {action === 'drain' ? 'drained' : 'blocked'} by {formatActor(actor)}
+      {reason && <>: “{reason}”</>}
+      {until > 0 && (
+        <>
+          , until <Moment at={until} key={until} />
+        </>
+      )}
+    </p>
+  );
+}
+
+function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+  const { id, override } = row;
+  const { service, frame } = view;
+  if (!frame.may.operate) return null;
+  if (override !== undefined) {
+    return (
+      <ActionButton onClick={() => void undrain(service.name, [id])}>
+        Undrain<span class="visually-hidden"> {id}</span>
+      </ActionButton>
+    );
+  }
+  return (
+    <ActionButton onClick={() => confirmDrain(service, [row])}>
+      Drain<span class="visually-hidden"> {id}</span>
+    </ActionButton>
+  );
+}
+
+function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+  const { id, address, port, url, zone, version, weight, tags, joined, session } = row;
+  const { service, frame } = view;
+  const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');
+  const toggle = () => {
+    const updatedIds = new Set(selectedIds.value);
+    if (!updatedIds.delete(id)) updatedIds.add(id);
+    selectedIds.value = updatedIds;
+  };
+  return (
+    <div class="details">
+      <dl class="properties">
+        <DetailItem name="Address" text={`${address}:${port}`} canCopy />
+        <DetailItem name="URL" text={url} canCopy />
+        <DetailItem name="Zone" text={zone} />
+        <DetailItem name="Version" text={version} />
+        <DetailItem name="Weight" text={String(weight)} />
+        <div>
+          <dt>Registered</dt>
+          <dd>
+            <Moment at={joined} key={joined} />
+          </dd>
+        </div>
+        <DetailItem
+          name="Session"
+          text={session === 0 ? 'none (static registration)' : `0x${session.toString(16)}`}
+        />
+        {otherTags.map(([name, text]) => (
+          <DetailItem key={name} name={name} text={text} />
+        ))}
+      </dl>
+      {frame.may.operate && (
+        <p class="buttons">
+          <label>
+            <input type="checkbox" checked={selectedIds.value.has(id)} onChange={toggle} />
+            Select for bulk drain
+          </label>
+          <ActionButton onClick={() => confirmDeregister(service, row)}>Deregister</ActionButton>
+        </p>
+      )}
+    </div>
+  );
+}
+
+interface DetailItemProps {
+  readonly name: string;
+  readonly text: string;
+  readonly canCopy?: boolean;
+}
+
+function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
+  if (text === '') return null;
+  return (
+    <div>
+      <dt>
+        <bdi>{name}</bdi>
+      </dt>
+      <dd class="code">
+        <bdi>{text}</bdi>
+        {canCopy && <CopyButton text={text} description={name} />}
+      </dd>
+    </div>
+  );
+}
