@@ -159,7 +159,7 @@ test(
       "quorum      yes, 3 of 3 members follow <member>
       failures    survives 1 member failure"
     `);
-    expect(out.match(/refused/g)).toHaveLength(2);
+    expect(out.match(/rejected/g)).toHaveLength(2);
     expect(code).toBe(0);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(
       `"access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through r1, r2, r3: give all members certificates or a join secret, one member at a time: see "Authenticate members" in docs/operations/clustering.md"`,

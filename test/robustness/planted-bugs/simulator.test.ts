@@ -2,6 +2,8 @@
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 
-test('the cluster simulator detects every bug that is deliberately injected into the source code', { timeout: 240 * MINUTE_MS }, async () => {
+test('the cluster simulator detects every bug that is deliberately injected into the source code', {
+  timeout: 240 * MINUTE_MS,
+}, async () => {
   await runTool('test/tools/planted-bugs.mjs');
 });

@@ -8,6 +8,8 @@ import { freshSeed } from '../../tiers.mjs';
 
 const SEED_COUNT = 200;
 
-test(`simulated cluster runs with ${SEED_COUNT} new random seeds violate no consistency guarantee`, { timeout: 30 * MINUTE_MS }, async () => {
+test(`simulated cluster runs with ${SEED_COUNT} new random seeds violate no consistency guarantee`, {
+  timeout: 30 * MINUTE_MS,
+}, async () => {
   await runTool('test/tools/simulate.mjs', '--first', freshSeed() + 100, '--seeds', SEED_COUNT);
 });

@@ -54,14 +54,17 @@ test('the benchmark report summarizes repeated rounds as a median with its lowes
 test.each([
   ['higher', 2],
   ['lower', 0.5],
-])('the benchmark ratio exceeds 1 only if Rollcall beats the other system, for a metric where %s is better', (better, ratio) => {
-  const [summary] = summarize([
-    sample('etcd', [10], { better }),
-    sample('rollcall', [20], { better }),
-  ]);
-  expect(summary?.ratios.etcd.median).toBe(ratio);
-  expect(Object.keys(summary?.systems)).toEqual(['rollcall', 'etcd']);
-});
+])(
+  'the benchmark ratio exceeds 1 only if Rollcall beats the other system, for a metric where %s is better',
+  (better, ratio) => {
+    const [summary] = summarize([
+      sample('etcd', [10], { better }),
+      sample('rollcall', [20], { better }),
+    ]);
+    expect(summary?.ratios.etcd.median).toBe(ratio);
+    expect(Object.keys(summary?.systems)).toEqual(['rollcall', 'etcd']);
+  },
+);
 
 test('ratios against other systems are computed per round, and the report shows their range', () => {
   const cases = summarize([

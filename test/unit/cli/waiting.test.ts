@@ -39,9 +39,12 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
   [BLUE_GONE, makeView('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
   [BLUE_GONE, makeView('CONFIRMED_EMPTY'), true, 'the service has no instances'],
   [BLUE_GONE, makeView('LIVE'), false, 'not confirmed yet'],
-])('`rollcall wait` with the condition %j and the instance list %j finishes: %s (%s)', (goal, serviceView, reached) => {
-  expect(isReached(goal, serviceView)).toBe(reached);
-});
+])(
+  '`rollcall wait` with the condition %j and the instance list %j finishes: %s (%s)',
+  (goal, serviceView, reached) => {
+    expect(isReached(goal, serviceView)).toBe(reached);
+  },
+);
 
 it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   [THREE_UP, makeView('LIVE', { a: 'UP' }), '1 of 3 UP'],

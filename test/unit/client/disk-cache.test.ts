@@ -71,13 +71,16 @@ describe('a view that starts from the disk cache', () => {
   test.each([
     ['keeps serving a recent cached list', 5_000, 'abc'],
     ['drops a cached list older than ten minutes', 700_000, 'bx'],
-  ])('after the cluster is restored from a backup, a client that started from its disk cache %s', async (_, ageMs, ids) => {
-    const { known, watch, stream } = await startWithDiskCache(cachedInstanceList(), ageMs);
-    stream.history = 'c2.1';
-    watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
-    watch.confirm(2 ** 50);
-    expect(formatCache(known)).toBe(`LIVE ${ids}`);
-  });
+  ])(
+    'after the cluster is restored from a backup, a client that started from its disk cache %s',
+    async (_, ageMs, ids) => {
+      const { known, watch, stream } = await startWithDiskCache(cachedInstanceList(), ageMs);
+      stream.history = 'c2.1';
+      watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
+      watch.confirm(2 ** 50);
+      expect(formatCache(known)).toBe(`LIVE ${ids}`);
+    },
+  );
 
   test('replaces the cached list once a member has reached the cached revision', async () => {
     const { known, watch } = await startWithDiskCache(cachedInstanceList({ revision: 9 }));

@@ -54,7 +54,10 @@ test.each<[keyof typeof UPDATES, string]>([
   ['a disk cache entry', 'saved saved view unconfirmed confirmed restored'],
   ['a disk cache entry ahead of the member', 'saved saved saved saved confirmed saved'],
   ['a list from a member', 'view view view view view view'],
-  ['an empty list from a member', 'unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed'],
+  [
+    'an empty list from a member',
+    'unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed',
+  ],
   ['a join', 'view view view view view restored'],
   ['an empty read', 'confirmed saved confirmed confirmed confirmed confirmed'],
   ['a non-empty read', 'view saved view view view view'],
