@@ -208,8 +208,8 @@ function buildSamples(
     // With only one or two caller identities, use the estimates of all of them, because a user who
     // gets 4xx responses may reach the two versions through different callers.
     const sources = hasManyIdentities ? [movedErrors[i]!] : movedErrors;
-    const certainMovedErrors = sum(sources.map((source) => source.certain));
-    const possibleMovedErrors = sum(sources.map((source) => source.possible));
+    const minShiftedClientErrors = sum(sources.map((source) => source.certain));
+    const maxShiftedClientErrors = sum(sources.map((source) => source.possible));
     return {
       requests,
       failures,
@@ -223,8 +223,8 @@ function buildSamples(
       // to the new one, so excuse as many of its 4xx responses as possible.
       movedClientErrors:
         report.old.requests === 0
-          ? possibleMovedErrors
-          : Math.min(possibleMovedErrors, certainMovedErrors + requests / 2),
+          ? maxShiftedClientErrors
+          : Math.min(maxShiftedClientErrors, minShiftedClientErrors + requests / 2),
       slow: countSlow(report.new, reference, limits),
       referenceRequests: counts.requests,
       referencePart:

@@ -144,7 +144,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     this.#diskCache = createDiskCache(config.cacheDir, {
       time,
       log,
-      getClusterEpoch: () => clientState.cluster.history,
+      getClusterEpoch: () => clientState.cluster.clusterEpoch,
     });
     this.#removeAbortListener = config.signal && onAbort(config.signal, this.#onAbort);
     if (config.signal?.aborted === true) this.#onAbort();
@@ -349,7 +349,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
       state: this.state,
       endpoints: this.#context.clientState.describe(),
       revision: this.#context.clientState.cluster.revision,
-      clusterEpoch: this.#context.clientState.cluster.history,
+      clusterEpoch: this.#context.clientState.cluster.clusterEpoch,
       sessions: descriptions
         .map(({ session }) => session)
         .filter((description) => description !== undefined),

@@ -58,7 +58,7 @@ export const ERROR_TRAILER = 'rollcall-error-bin';
  * and changes on a restore. In a response, it is the member's epoch; in a request, it is the epoch
  * that the request's revisions belong to.
  */
-export const HISTORY_HEADER = 'rollcall-cluster-epoch';
+export const CLUSTER_EPOCH_HEADER = 'rollcall-cluster-epoch';
 /**
  * The metadata header that selects a call's namespace. Without it, the call uses its token's
  * namespace, or the default namespace.

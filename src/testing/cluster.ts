@@ -159,8 +159,8 @@ function planCluster(
     peerAddress: `r${i + 1}:1`,
   }));
   const network = new MemoryNetwork({ schedule, policy: RELIABLE_POLICY });
-  const history = initialEpoch(computeClusterId(initialMembers));
-  return { history, initialMembers, network, tuning: TEST_TUNING };
+  const clusterEpoch = initialEpoch(computeClusterId(initialMembers));
+  return { clusterEpoch, initialMembers, network, tuning: TEST_TUNING };
 }
 
 class MemoryCluster implements TestCluster {

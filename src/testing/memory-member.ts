@@ -26,7 +26,7 @@ import type { Transport, TransportHandler } from '../transport/transport.js';
 import { FakeProcess } from './fake-process.js';
 
 export interface ClusterPlan {
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
   readonly initialMembers: readonly ConfiguredMember[];
   readonly network: MemoryNetwork;
   readonly random: Random;
@@ -200,7 +200,7 @@ export class MemoryMember {
   }
 
   async #openStorage(process: FakeProcess): Promise<MemberStorage> {
-    const { random, history, initialMembers, tuning } = this.#plan;
+    const { random, clusterEpoch, initialMembers, tuning } = this.#plan;
     const storage = await openMemoryStorage({
       disk: this.#disk,
       databases: this.#states,
@@ -214,7 +214,7 @@ export class MemoryMember {
       const configuration = { voters: initialMembers, learners: [] };
       const identity = {
         memberId: this.id,
-        clusterEpoch: history,
+        clusterEpoch,
         initialConfiguration: configuration,
         boot: 1,
       };
@@ -224,14 +224,14 @@ export class MemoryMember {
   }
 
   async #assemble(storage: MemberStorage, process: FakeProcess): Promise<Member> {
-    const { history, network, random, tuning } = this.#plan;
+    const { clusterEpoch, network, random, tuning } = this.#plan;
     const self = { id: this.id, name: this.name };
     const { member } = await assembleMember({
       self: this.id,
       boot: storage.identity!.boot,
-      clusterEpoch: history,
+      clusterEpoch,
       storage,
-      transport: pausableTransport(network.join({ self, clusterEpoch: history }), process),
+      transport: pausableTransport(network.join({ self, clusterEpoch }), process),
       clock: process,
       random,
       logger,

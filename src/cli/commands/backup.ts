@@ -76,7 +76,7 @@ export function addRecover(program: Command): void {
     .argument('<dirs...>', 'all surviving data directories; their members must be stopped')
     .requiredOption(
       '--to <dir>',
-      'the new data directory; if it is one of the inputs, its old data moves to a subdirectory',
+      'the new data directory; if it is also a source directory, its old data moves to a subdirectory',
     )
     .option('--accept-data-loss', 'perform the recovery; without this flag it is a dry run')
     .option('--cluster <name>', 'name of the cluster (default: rollcall)')

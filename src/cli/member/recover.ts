@@ -29,7 +29,7 @@ export interface RecoverFlags extends PeerAuthFlags {
 }
 
 interface DataDirRow {
-  readonly folder: string;
+  readonly directory: string;
   readonly holding?: DataDirSummary;
   readonly comment: string;
 }
@@ -68,7 +68,7 @@ function toDataDirFailure(error: unknown, targetDir: string): unknown {
 
 function getColumns(now: number): readonly Column<DataDirRow>[] {
   return [
-    { title: 'DIRECTORY', value: ({ folder }) => folder },
+    { title: 'DIRECTORY', value: ({ directory }) => directory },
     { title: 'MEMBER', value: ({ holding }) => holding?.name ?? '' },
     { title: 'TERM', value: ({ holding }) => `${holding?.last.term ?? ''}`, align: 'right' },
     { title: 'LAST ENTRY', value: ({ holding }) => `${holding?.last.index ?? ''}`, align: 'right' },
@@ -85,15 +85,15 @@ function toRows({ summaries, unreadable, selected }: Recovery): DataDirRow[] {
     const readError = unreadable.find(({ directory }) => directory === dirSummary.directory)?.error;
     const comment =
       readError ?? dirSummary.damage ?? (dirSummary === selected ? 'most up to date' : '');
-    return { folder: dirSummary.directory, holding: dirSummary, comment };
+    return { directory: dirSummary.directory, holding: dirSummary, comment };
   });
   const otherUnreadable = unreadable.filter(({ directory }) =>
-    inspectedRows.every((row) => row.folder !== directory),
+    inspectedRows.every((row) => row.directory !== directory),
   );
   return [
     ...inspectedRows,
     ...otherUnreadable.map(({ directory, error: readError }) => ({
-      folder: directory,
+      directory,
       comment: readError,
     })),
   ];

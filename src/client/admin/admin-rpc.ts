@@ -24,7 +24,7 @@ export class AdminRpc extends UnaryCalls {
   }
 
   get clusterEpoch(): string {
-    return this.#clusterState.history;
+    return this.#clusterState.clusterEpoch;
   }
 
   /**
@@ -32,7 +32,7 @@ export class AdminRpc extends UnaryCalls {
    * in a different epoch.
    */
   checkEpoch(epoch: string): void {
-    if (epoch !== '' && epoch !== this.#clusterState.history) throw epochChangedError();
+    if (epoch !== '' && epoch !== this.#clusterState.clusterEpoch) throw epochChangedError();
   }
 
   readOptions(options: CallOptions): ReadConsistency {
@@ -70,10 +70,10 @@ export class AdminRpc extends UnaryCalls {
   async #trackRevision<Response extends object>(
     pendingCall: Promise<UnaryResult<Response>>,
   ): Promise<Response> {
-    const { history } = this.#clusterState;
+    const { clusterEpoch } = this.#clusterState;
     const { response } = await pendingCall;
     const { revision = 0 } = response as { readonly revision?: number };
-    const isSameEpoch = history === '' || history === this.#clusterState.history;
+    const isSameEpoch = clusterEpoch === '' || clusterEpoch === this.#clusterState.clusterEpoch;
     // Record the revision, so that this client's later session reads are at least as recent.
     if (isSameEpoch && revision > this.#clusterState.revision)
       this.#clusterState.revision = revision;

@@ -16,7 +16,7 @@ export interface Channel {
    * The member's cluster epoch, from its latest unary response or the first message of a stream. It
    * is updated before that response is delivered.
    */
-  readonly history: ClusterEpoch | undefined;
+  readonly clusterEpoch: ClusterEpoch | undefined;
   /**
    * Connects without opening a stream. The watcher's `onFailed` is called at most once, if the
    * connection cannot be established or is lost.
@@ -44,7 +44,7 @@ export interface UnaryCallOptions {
    * The expected cluster epoch. A member in another epoch rejects the call with WRONG_CLUSTER. If
    * unset, any epoch is accepted.
    */
-  readonly history?: string | undefined;
+  readonly clusterEpoch?: string | undefined;
 }
 
 export interface ConnectionWatcher {

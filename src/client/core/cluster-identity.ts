@@ -23,7 +23,7 @@ export interface ClusterIdentityDeps {
 
 interface EpochReport {
   readonly endpoint: string;
-  readonly history: ClusterEpoch;
+  readonly clusterEpoch: ClusterEpoch;
 }
 
 const CLUSTER_REPLACED_MESSAGE =
@@ -38,7 +38,7 @@ export class ClusterIdentity implements ObservedRevision {
   readonly #deps: ClusterIdentityDeps;
   readonly #listeners = new Set<() => void>();
   #currentEpoch: ClusterEpoch | undefined;
-  history = '';
+  clusterEpoch = '';
   /** Time at which a member of this client's cluster last responded. */
   #lastContactAtMs = 0;
 
@@ -66,8 +66,8 @@ export class ClusterIdentity implements ObservedRevision {
     const currentEpoch = this.#currentEpoch;
     if (currentEpoch === undefined) this.#setEpoch(epoch);
     else if (!isSameEpoch(currentEpoch, epoch)) {
-      if (!this.#canSwitchTo(currentEpoch, { endpoint, history: epoch }, nowMs)) return false;
-      this.#switchEpoch(currentEpoch, { endpoint, history: epoch });
+      if (!this.#canSwitchTo(currentEpoch, { endpoint, clusterEpoch: epoch }, nowMs)) return false;
+      this.#switchEpoch(currentEpoch, { endpoint, clusterEpoch: epoch });
     }
     this.recordContact(nowMs);
     return true;
@@ -88,22 +88,22 @@ export class ClusterIdentity implements ObservedRevision {
 
   #canSwitchTo(
     currentEpoch: ClusterEpoch,
-    { endpoint, history }: EpochReport,
+    { endpoint, clusterEpoch }: EpochReport,
     nowMs: number,
   ): boolean {
-    const isOurCluster = history.clusterId === currentEpoch.clusterId;
-    if (isOurCluster && history.generation !== currentEpoch.generation)
-      return history.generation > currentEpoch.generation;
+    const isOurCluster = clusterEpoch.clusterId === currentEpoch.clusterId;
+    if (isOurCluster && clusterEpoch.generation !== currentEpoch.generation)
+      return clusterEpoch.generation > currentEpoch.generation;
     return this.#deps.endpoints.isEpochGone(currentEpoch, endpoint, nowMs - this.#lastContactAtMs);
   }
 
   #switchEpoch(currentEpoch: ClusterEpoch, report: EpochReport): void {
-    const isDifferentCluster = report.history.clusterId !== currentEpoch.clusterId;
+    const isDifferentCluster = report.clusterEpoch.clusterId !== currentEpoch.clusterId;
     this.#deps.log.warn(
       toLogFields(currentEpoch, report),
       isDifferentCluster ? CLUSTER_REPLACED_MESSAGE : CLUSTER_RECOVERED_MESSAGE,
     );
-    this.#setEpoch(report.history);
+    this.#setEpoch(report.clusterEpoch);
     this.#deps.endpoints.clearEpochs();
     this.revision = 0;
     for (const listener of [...this.#listeners]) listener();
@@ -111,12 +111,16 @@ export class ClusterIdentity implements ObservedRevision {
 
   #setEpoch(epoch: ClusterEpoch): void {
     this.#currentEpoch = epoch;
-    this.history = formatEpochToken(epoch);
+    this.clusterEpoch = formatEpochToken(epoch);
   }
 }
 
-function toLogFields(currentEpoch: ClusterEpoch, { endpoint, history }: EpochReport): object {
-  return { endpoint, history: formatEpochToken(history), own: formatEpochToken(currentEpoch) };
+function toLogFields(currentEpoch: ClusterEpoch, { endpoint, clusterEpoch }: EpochReport): object {
+  return {
+    endpoint,
+    clusterEpoch: formatEpochToken(clusterEpoch),
+    currentClusterEpoch: formatEpochToken(currentEpoch),
+  };
 }
 
 /**
@@ -215,8 +219,8 @@ export class EndpointClusterCheck {
     this.#cancelTimeout?.();
   }
 
-  #onMembersResponse({ endpoint, history }: Channel, members: readonly MemberInfo[]): void {
-    this.#epochsByEndpoint.set(endpoint, history);
+  #onMembersResponse({ endpoint, clusterEpoch }: Channel, members: readonly MemberInfo[]): void {
+    this.#epochsByEndpoint.set(endpoint, clusterEpoch);
     this.#members = members;
     if (this.#hasNoMoreEndpoints || this.#isConclusive) return this.#finish();
     this.#requestAnotherMember();

@@ -40,7 +40,7 @@ interface EndpointRecord {
   /** Message of the last failure. Cleared when a connection succeeds. */
   lastError: string | undefined;
   /** The cluster epoch that this endpoint last reported, or undefined if it has reported none. */
-  history: ClusterEpoch | undefined;
+  clusterEpoch: ClusterEpoch | undefined;
   /**
    * True if this endpoint reported a different cluster epoch while the client's own cluster was
    * reachable elsewhere.
@@ -99,7 +99,7 @@ export class Endpoints {
   /** Records the cluster epoch that the member at `endpoint` reported. */
   recordEpoch(endpoint: string, epoch: ClusterEpoch): void {
     const record = this.#records.get(endpoint);
-    if (record !== undefined) record.history = epoch;
+    if (record !== undefined) record.clusterEpoch = epoch;
   }
 
   /**
@@ -109,7 +109,7 @@ export class Endpoints {
   clearEpochs(): void {
     for (const record of this.#records.values()) {
       if (record.isForeign) record.backoffUntilMs = 0;
-      record.history = undefined;
+      record.clusterEpoch = undefined;
       record.isForeign = false;
     }
   }
@@ -121,13 +121,13 @@ export class Endpoints {
    */
   markForeign(
     currentEpoch: ClusterEpoch,
-  ): { readonly endpoint: string; readonly history: ClusterEpoch }[] {
+  ): { readonly endpoint: string; readonly clusterEpoch: ClusterEpoch }[] {
     const newlyForeignEndpoints = [];
     for (const record of this.#records.values()) {
-      const { endpoint, history, isForeign } = record;
-      record.isForeign = history !== undefined && !isSameEpoch(history, currentEpoch);
+      const { endpoint, clusterEpoch, isForeign } = record;
+      record.isForeign = clusterEpoch !== undefined && !isSameEpoch(clusterEpoch, currentEpoch);
       if (record.isForeign && !isForeign)
-        newlyForeignEndpoints.push({ endpoint, history: history! });
+        newlyForeignEndpoints.push({ endpoint, clusterEpoch: clusterEpoch! });
     }
     return newlyForeignEndpoints;
   }
@@ -141,8 +141,8 @@ export class Endpoints {
     const otherRecords = [...this.#records.values()].filter(
       (candidate) => candidate.endpoint !== endpoint,
     );
-    const hasOtherEpoch = ({ history }: EndpointRecord): boolean =>
-      history !== undefined && !isSameEpoch(history, currentEpoch);
+    const hasOtherEpoch = ({ clusterEpoch }: EndpointRecord): boolean =>
+      clusterEpoch !== undefined && !isSameEpoch(clusterEpoch, currentEpoch);
     if (otherRecords.every(hasOtherEpoch)) return true;
     const isForeign = this.#records.get(endpoint)?.isForeign === true;
     if (unreachableMs < (isForeign ? SESSION_TIMEOUT_MS_MAX : RESTART_MS_MAX)) return false;
@@ -220,7 +220,7 @@ export class Endpoints {
       backoffUntilMs: 0,
       failedAtMs: 0,
       lastError: undefined,
-      history: undefined,
+      clusterEpoch: undefined,
       isForeign: false,
     });
   }

@@ -21,7 +21,12 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../rpc/service-definitions.js';
+import {
+  CLUSTER_EPOCH_HEADER,
+  codec,
+  ERROR_TRAILER,
+  services,
+} from '../../rpc/service-definitions.js';
 import {
   classifyMemberCertificateError,
   describeMemberTlsError,
@@ -111,7 +116,7 @@ class GrpcChannel implements Channel {
     });
   }
 
-  get history(): ClusterEpoch | undefined {
+  get clusterEpoch(): ClusterEpoch | undefined {
     return this.#epochTracker.lastEpoch;
   }
 
@@ -222,8 +227,8 @@ class GrpcChannel implements Channel {
   async #sendUnary<Request, Response>(
     { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
     request: Outgoing<Request>,
-    { timeoutMs, signal, history = '' }: UnaryCallOptions,
-    headers = this.#addClientHeaders(createEpochMetadata(history)),
+    { timeoutMs, signal, clusterEpoch = '' }: UnaryCallOptions,
+    headers = this.#addClientHeaders(createEpochMetadata(clusterEpoch)),
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => call.cancel();
@@ -383,7 +388,7 @@ function toRollcallError(error: ServiceError, endpoint: string): RollcallError {
 /** Creates call headers that require the given cluster epoch. An empty `epoch` accepts any. */
 export function createEpochMetadata(epoch: string): Metadata {
   const metadata = new Metadata();
-  if (epoch !== '') metadata.set(HISTORY_HEADER, epoch);
+  if (epoch !== '') metadata.set(CLUSTER_EPOCH_HEADER, epoch);
   return metadata;
 }
 
@@ -394,7 +399,7 @@ export class EpochTracker {
 
   /** Reads the cluster epoch from response headers, or from the trailers of a failed call. */
   recordFromMetadata(metadata: Metadata | undefined): void {
-    this.record(String(metadata?.get(HISTORY_HEADER)[0] ?? ''));
+    this.record(String(metadata?.get(CLUSTER_EPOCH_HEADER)[0] ?? ''));
   }
 
   /** Records a cluster epoch given as a string, as in the first message of a stream. */

@@ -244,9 +244,9 @@ export class MemberConnections {
   recordResponse(channel: Channel): boolean {
     const link = this.#active;
     if (link === undefined || link.channel !== channel) return true;
-    const { endpoint, history } = channel;
+    const { endpoint, clusterEpoch } = channel;
     const nowMs = this.#options.time.nowMs();
-    if (!this.cluster.observeEpoch(endpoint, history, nowMs)) {
+    if (!this.cluster.observeEpoch(endpoint, clusterEpoch, nowMs)) {
       this.abandon(channel, foreignClusterError(endpoint));
       return false;
     }
@@ -260,7 +260,7 @@ export class MemberConnections {
    */
   handleWrongCluster(channel: Channel, expectedEpoch: string): boolean {
     if (!this.recordResponse(channel)) return false;
-    if (this.cluster.history !== expectedEpoch) return true;
+    if (this.cluster.clusterEpoch !== expectedEpoch) return true;
     this.abandon(channel, foreignClusterError(channel.endpoint));
     return false;
   }
@@ -419,7 +419,7 @@ export class MemberConnections {
     const nowMs = this.#options.time.nowMs();
     for (const link of [this.#active, this.#standby]) {
       if (link !== undefined)
-        this.cluster.observeEpoch(link.channel.endpoint, link.channel.history, nowMs);
+        this.cluster.observeEpoch(link.channel.endpoint, link.channel.clusterEpoch, nowMs);
     }
     const addresses = members.length > 0 ? getClientAddresses(members) : this.#pendingAddresses;
     if (addresses !== undefined) this.updateMembers(addresses);
@@ -477,10 +477,10 @@ export class MemberConnections {
   }
 
   #onStandbyStatus(link: MemberLink, clients: number): void {
-    const { endpoint, history } = link.channel;
+    const { endpoint, clusterEpoch } = link.channel;
     const nowMs = this.#options.time.nowMs();
     if (link !== this.#standby) return;
-    if (this.cluster.observeEpoch(endpoint, history, nowMs))
+    if (this.cluster.observeEpoch(endpoint, clusterEpoch, nowMs))
       return void this.#rebalance(link, clients);
     if (this.#active?.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
     this.#onLinkFailed(link, foreignClusterError(endpoint));

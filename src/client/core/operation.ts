@@ -249,7 +249,7 @@ const ENVELOPE_BYTES = 32;
 export interface ObservedRevision {
   revision: number;
   /** The cluster epoch of `revision`. Empty until a member has reported one. */
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 /** The StreamOperation validator. It is cached because every call uses it. */

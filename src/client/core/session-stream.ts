@@ -134,7 +134,7 @@ export class SessionStream {
     if (this.#openStream !== undefined) return 0;
     const channel = this.#links.getActiveChannel();
     if (typeof channel === 'number') return channel;
-    const { history } = this.#links.cluster;
+    const { clusterEpoch } = this.#links.cluster;
     const handler = {
       onFrame: (frame: wire.StreamResponse) => this.#onFrame(openStream, frame),
       onDrain: () => {
@@ -145,8 +145,8 @@ export class SessionStream {
     };
     const openStream: OpenStream = {
       channel,
-      stream: channel.open(handler, history),
-      clusterEpoch: history,
+      stream: channel.open(handler, clusterEpoch),
+      clusterEpoch,
       silenceMs: 0,
       checkedAtMs: nowMs,
       wasConnected: channel.isConnected,

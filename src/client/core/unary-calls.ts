@@ -178,9 +178,9 @@ class RetryingUnaryCall<Request, Response> {
     const { clientState, random, time } = this.#options;
     for (let failures = 0; ; failures++) {
       const channel = await this.#waitForChannel();
-      const { history } = clientState.cluster;
+      const { clusterEpoch } = clientState.cluster;
       try {
-        const result = await this.#sendOnChannel(channel, history);
+        const result = await this.#sendOnChannel(channel, clusterEpoch);
         if (clientState.recordResponse(channel) || this.#call.kind !== 'read') return result;
       } catch (error) {
         if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
@@ -192,7 +192,7 @@ class RetryingUnaryCall<Request, Response> {
           throw error;
         }
         if (isRollcallError(error, 'WRONG_CLUSTER'))
-          clientState.handleWrongCluster(channel, history);
+          clientState.handleWrongCluster(channel, clusterEpoch);
         else if (!this.#canRetry(error)) throw error;
         else if (FAILOVER_CODES.includes(error.code)) {
           clientState.abandon(channel, error);
@@ -208,7 +208,7 @@ class RetryingUnaryCall<Request, Response> {
     }
   }
 
-  async #sendOnChannel(channel: Channel, history?: string): Promise<UnaryResult<Response>> {
+  async #sendOnChannel(channel: Channel, clusterEpoch?: string): Promise<UnaryResult<Response>> {
     const { method, request, kind, memberMsMax = MEMBER_TIMEOUT_MS } = this.#call;
     const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
     const timeoutMs = kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax);
@@ -216,7 +216,11 @@ class RetryingUnaryCall<Request, Response> {
     try {
       if (kind !== 'read') this.outcome = 'unknown';
       const { limit: signal } = this.#deadline;
-      const response = await channel.callUnary(method, request, { timeoutMs, signal, history });
+      const response = await channel.callUnary(method, request, {
+        timeoutMs,
+        signal,
+        clusterEpoch,
+      });
       return { response, endpoint: channel.endpoint };
     } catch (error) {
       const mayBeApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';

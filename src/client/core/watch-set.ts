@@ -79,8 +79,8 @@ export class WatchSet implements WatchConnection {
     this.#options = options;
   }
 
-  get history(): string {
-    return this.#options.seen.history;
+  get clusterEpoch(): string {
+    return this.#options.seen.clusterEpoch;
   }
 
   get size(): number {

@@ -20,7 +20,7 @@ import { checkFunction, invalidArgumentError } from './validate-arguments.js';
 /** The operations that a watch needs from its connection. */
 export interface WatchConnection {
   /** The cluster epoch that the delivered revisions belong to. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   /** Starts or restarts the watch on the stream. The connection then calls its `receive` method. */
   startWatch(watch: TreeWatch): void;
   stopWatch(watch: TreeWatch): void;
@@ -71,7 +71,7 @@ export class TreeWatch implements api.Watch {
       scope,
       from,
       root,
-      getEpoch: () => connection.history,
+      getEpoch: () => connection.clusterEpoch,
     });
     this.filter = options.filter;
     this.#retryIfDenied = options.retryIfDenied === true;

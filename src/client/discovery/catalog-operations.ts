@@ -158,7 +158,7 @@ export async function readInstances(
   });
   const { revision } = pages.at(-1)!;
   const instances = pages.flatMap((page) => page.instances.map(fromInstanceMessage));
-  return { instances, revision, clusterEpoch: deps.connection.seen.history };
+  return { instances, revision, clusterEpoch: deps.connection.seen.clusterEpoch };
 }
 
 /**
@@ -174,13 +174,13 @@ async function readPages<Page extends { readonly nextAfter: string }>(
   const { timeoutMs = deps.timeoutMs } = options;
   const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => time.nowMs());
   for (;;) {
-    const { history } = seen;
+    const { clusterEpoch } = seen;
     const pages: Page[] = [];
     do {
       const plan = planPage(pages.at(-1)?.nextAfter ?? '', toReadConsistency(options, seen));
       pages.push(await connection.call(plan, { ...options, timeoutMs: nextTimeoutMs() }));
     } while (pages.at(-1)!.nextAfter !== '');
-    if (history === '' || history === seen.history) return pages;
+    if (clusterEpoch === '' || clusterEpoch === seen.clusterEpoch) return pages;
   }
 }
 

@@ -76,7 +76,7 @@ interface WorkerLease {
   readonly path: string;
   readonly version: number;
   readonly until: number;
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 export async function createIdGenerator(
@@ -139,8 +139,8 @@ class WorkerIdAllocator {
     }
   }
 
-  async renew({ path, version, history, ...lease }: WorkerLease): Promise<WorkerLease> {
-    if (this.#clusterEpoch !== history)
+  async renew({ path, version, clusterEpoch, ...lease }: WorkerLease): Promise<WorkerLease> {
+    if (this.#clusterEpoch !== clusterEpoch)
       throw new RollcallError(
         'BAD_VERSION',
         `${path} was leased from a cluster that has been replaced or restored`,
@@ -149,7 +149,7 @@ class WorkerIdAllocator {
     const until = Math.max(lease.until, this.nowMs() + this.#deps.leaseMs);
     const { stat } = await this.#deps.client.set(path, this.#encodeLease(until), { version });
     this.#observeLeaderTime(stat);
-    return { ...lease, path, history, until, version: stat.version };
+    return { ...lease, path, clusterEpoch, until, version: stat.version };
   }
 
   /**
@@ -216,7 +216,7 @@ class WorkerIdAllocator {
 
   async #claim({ workerId, node }: FreeWorkerId, safeStartMs: number) {
     const { client } = this.#deps;
-    const history = this.#clusterEpoch;
+    const clusterEpoch = this.#clusterEpoch;
     const overlapMs = node === undefined ? 0 : parseLease(node).until;
     const fromMs = Math.max(this.nowMs(), overlapMs + 1, safeStartMs);
     if (fromMs < this.#deps.epochMs)
@@ -230,7 +230,7 @@ class WorkerIdAllocator {
       node === undefined
         ? await client.create(path, this.#encodeLease(until))
         : await client.set(path, this.#encodeLease(until), { version: node.stat.version });
-    return { lease: { workerId, path, until, history, version: stat.version }, fromMs };
+    return { lease: { workerId, path, until, clusterEpoch, version: stat.version }, fromMs };
   }
 
   #encodeLease(until: number): string {

@@ -21,7 +21,7 @@ export interface InstanceNodeListener {
  * A register result with the epoch of the cluster that accepted it, which is empty if the cluster
  * did not report one.
  */
-type RegisterResultWithEpoch = RegisterResult & { readonly history: string };
+type RegisterResultWithEpoch = RegisterResult & { readonly clusterEpoch: string };
 
 export class InstanceNodeWatch {
   readonly #watches: WatchConnection;
@@ -75,8 +75,9 @@ export class InstanceNodeWatch {
     if (event.type !== 'snapshot') return;
     // Revisions from another cluster epoch are not comparable. Re-register to find out who holds
     // the ID there.
-    const { history } = this.#registered;
-    if (history !== '' && event.clusterEpoch !== history) return this.#listener.onMissing();
+    const { clusterEpoch } = this.#registered;
+    if (clusterEpoch !== '' && event.clusterEpoch !== clusterEpoch)
+      return this.#listener.onMissing();
     const [node] = event.nodes;
     // The node is either already deleted or not yet visible on this member. Replay the events since
     // the registration to find out which.

@@ -338,7 +338,7 @@ export class ServiceRegistration implements api.Registration {
   #onRegistered(registerResult: RegisterResult): void {
     if (this.#isEnded) return;
     this.#registered = registerResult;
-    this.#clusterEpoch = this.#connection.watches.history;
+    this.#clusterEpoch = this.#connection.watches.clusterEpoch;
     this.#failures = 0;
     this.#authErrors.clear();
     this.#states.set('REGISTERED');
@@ -356,7 +356,7 @@ export class ServiceRegistration implements api.Registration {
       this.#listeners.push(connection.sessionManager.state.listen(() => this.#onSessionState()));
     if (this.#detectedAddress !== undefined)
       this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
-    const registerResult = { ...this.#registered!, history: this.#clusterEpoch };
+    const registerResult = { ...this.#registered!, clusterEpoch: this.#clusterEpoch };
     this.#nodeWatch = new InstanceNodeWatch(connection.watches, registerResult, {
       onChanged: (registerResult) => this.#onWritten(registerResult),
       onMissing: () => this.#scheduleReregister(),

@@ -130,8 +130,8 @@ export class ServiceDispatcher extends Dispatcher {
   }
 
   #open(name: string): ServicePools {
-    const pool: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#options.pool };
-    const servicePools = new ServicePools(this.#discover(name), pool, (target) =>
+    const poolOptions: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#options.pool };
+    const servicePools = new ServicePools(this.#discover(name), poolOptions, (target) =>
       this.#forwardEvents(target),
     );
     const evictedPools = this.#services.set(name, servicePools);

@@ -6,7 +6,7 @@
 
 import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
-import { codec, HISTORY_HEADER } from '../../rpc/service-definitions.js';
+import { CLUSTER_EPOCH_HEADER, codec } from '../../rpc/service-definitions.js';
 import type { WatchStart } from '../../server/member-api.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
 import type { AnyCall, AnyHandler, AnyReply } from './recovery-interceptor.js';
@@ -23,7 +23,7 @@ export class EpochInterceptor {
 
   constructor(epoch: ClusterEpoch) {
     this.#token = formatEpochToken(epoch);
-    this.#headers = { [HISTORY_HEADER]: this.#token };
+    this.#headers = { [CLUSTER_EPOCH_HEADER]: this.#token };
     this.preface = codec('StreamResponse').encode({ clusterEpoch: this.#token });
   }
 
@@ -51,7 +51,7 @@ export class EpochInterceptor {
 
   /** Returns a WRONG_CLUSTER error if the call was meant for another cluster epoch. */
   checkEpoch(call: Pick<AnyCall, 'header'>): RollcallError | undefined {
-    const expectedEpoch = call.header(HISTORY_HEADER);
+    const expectedEpoch = call.header(CLUSTER_EPOCH_HEADER);
     // A client that does not know the epoch yet may send an empty header.
     if (expectedEpoch === undefined || expectedEpoch === '' || expectedEpoch === this.#token)
       return undefined;
@@ -73,6 +73,6 @@ export class EpochInterceptor {
    * policies from retrying the call.
    */
   #addEpochTrailer({ metadata }: CallStatus): void {
-    metadata.set(HISTORY_HEADER, this.#token);
+    metadata.set(CLUSTER_EPOCH_HEADER, this.#token);
   }
 }

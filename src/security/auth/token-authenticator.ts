@@ -56,8 +56,8 @@ interface LoginAttempt extends RemoteClient {
 }
 
 /**
- * The identity that a bearer token proves, or the authentication error. It is a promise for an
- * uncached JWT or an invalid token, and synchronous otherwise.
+ * The identity that a bearer token proves, or the authentication error. The result is asynchronous
+ * when the token is invalid or is a JWT that is not cached yet, and synchronous otherwise.
  */
 export type AuthenticationResult =
   | TokenIdentity

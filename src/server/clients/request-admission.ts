@@ -1,8 +1,8 @@
 /**
  * Admission control for client requests. Each request is either accepted or rejected before
- * anything is proposed to Raft, so a rejection here is guaranteed to have no effect. To preserve
- * order, after a write is rejected, all later writes of its session on that connection are rejected
- * until it is resent (contract C5).
+ * anything is proposed to Raft, so a rejection here is guaranteed to have no effect. A session's
+ * writes must apply in order (guarantee C5). So once a write is rejected, the connection also
+ * rejects that session's later writes, until the client resends the first one.
  */
 
 import { type ResourceUsage, withinFairShare } from '../../admission/fair-share.js';

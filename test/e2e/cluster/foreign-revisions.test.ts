@@ -20,9 +20,9 @@ import {
 import { fromErrorDetail } from '../../../src/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import {
+  CLUSTER_EPOCH_HEADER,
   codec,
   ERROR_TRAILER,
-  HISTORY_HEADER,
   services,
 } from '../../../src/rpc/service-definitions.js';
 import { TestCluster } from '../../support/cluster.js';
@@ -90,7 +90,7 @@ class RawClient {
             error ? reject(decodeError(error)) : resolve({ message: response!, clusterEpoch }),
         )
         .on('metadata', (metadata) => {
-          clusterEpoch = String(metadata.get(HISTORY_HEADER)[0]);
+          clusterEpoch = String(metadata.get(CLUSTER_EPOCH_HEADER)[0]);
         });
     });
   }
@@ -115,7 +115,7 @@ class RawClient {
 
   #headers(): Metadata {
     const headers = new Metadata();
-    if (this.clusterEpoch !== '') headers.set(HISTORY_HEADER, this.clusterEpoch);
+    if (this.clusterEpoch !== '') headers.set(CLUSTER_EPOCH_HEADER, this.clusterEpoch);
     return headers;
   }
 }

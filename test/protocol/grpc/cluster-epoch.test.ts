@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StreamResponse } from '../../../src/gen/index.js';
 import { formatEpochToken } from '../../../src/model/cluster-epoch.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { HISTORY_HEADER, services } from '../../../src/rpc/service-definitions.js';
+import { CLUSTER_EPOCH_HEADER, services } from '../../../src/rpc/service-definitions.js';
 import { Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;
@@ -21,7 +21,7 @@ afterAll(() => harness.stop());
 
 function epochMetadata(epoch: string | undefined): Metadata {
   const metadata = new Metadata();
-  if (epoch !== undefined) metadata.set(HISTORY_HEADER, epoch);
+  if (epoch !== undefined) metadata.set(CLUSTER_EPOCH_HEADER, epoch);
   return metadata;
 }
 
@@ -50,10 +50,10 @@ function callUnary<Req, Res>(
       },
     );
     call.on('metadata', (metadata) => {
-      headers = metadata.get(HISTORY_HEADER);
+      headers = metadata.get(CLUSTER_EPOCH_HEADER);
     });
     call.on('status', ({ metadata }) => {
-      const trailers = metadata.get(HISTORY_HEADER);
+      const trailers = metadata.get(CLUSTER_EPOCH_HEADER);
       setImmediate(() => resolve({ headers, trailers, error }));
     });
   });

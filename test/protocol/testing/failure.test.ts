@@ -23,7 +23,7 @@ test('an in-memory test member that throws an internal error stops and exposes t
     },
   };
   const member = await MemoryMember.create(self, {
-    history: initialEpoch(asClusterId('c'.repeat(32))),
+    clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
     // The second member never starts, so this member campaigns forever and draws a random timeout
     // each time.
     initialMembers: [self, absentPeer],

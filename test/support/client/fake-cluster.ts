@@ -203,13 +203,17 @@ class FakeChannel implements Channel {
     });
   }
 
-  get history(): ClusterEpoch | undefined {
+  get clusterEpoch(): ClusterEpoch | undefined {
     return this.member.history ?? this.member.cluster.history;
   }
 
   open(handler: StreamHandler, expectedEpoch: string): ChannelStream {
     const stream = new FakeStream(this.member, handler);
-    if (expectedEpoch !== '' && this.history && formatEpochToken(this.history) !== expectedEpoch)
+    if (
+      expectedEpoch !== '' &&
+      this.clusterEpoch &&
+      formatEpochToken(this.clusterEpoch) !== expectedEpoch
+    )
       stream.rejectWrongCluster();
     return stream;
   }

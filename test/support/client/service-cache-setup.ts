@@ -42,7 +42,12 @@ export function setUp(
   const reads: PendingRead[] = [];
   const log = new TestLog();
   const ignore = () => undefined;
-  const stream = { history: 'c1.1', startWatch: ignore, stopWatch: ignore, checkStaleness: ignore };
+  const stream = {
+    clusterEpoch: 'c1.1',
+    startWatch: ignore,
+    stopWatch: ignore,
+    checkStaleness: ignore,
+  };
   const watches: TreeWatch[] = [];
   const deps = {
     time,

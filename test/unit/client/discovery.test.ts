@@ -28,7 +28,12 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
     getSubsetSeed: () => 0,
     watch: (path: string, signal: AbortSignal | undefined) => {
       const ignore = () => undefined;
-      const calls = { history: '', startWatch: ignore, stopWatch: ignore, checkStaleness: ignore };
+      const calls = {
+        clusterEpoch: '',
+        startWatch: ignore,
+        stopWatch: ignore,
+        checkStaleness: ignore,
+      };
       watch = new TreeWatch(calls, path, { scope: 'subtree', signal });
       return watch;
     },

@@ -75,7 +75,7 @@ describe('a view that starts from the disk cache', () => {
     'after the cluster is restored from a backup, a client that started from its disk cache %s',
     async (_, ageMs, ids) => {
       const { known, watch, stream } = await startWithDiskCache(cachedInstanceList(), ageMs);
-      stream.history = 'c2.1';
+      stream.clusterEpoch = 'c2.1';
       watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
       watch.confirm(2 ** 50);
       expect(formatCache(known)).toBe(`LIVE ${ids}`);

@@ -18,7 +18,7 @@ const OWN_INCARNATION = 5;
 function watchRegistration(port = 80) {
   const startedWatches: TreeWatch[] = [];
   const deps = {
-    history: 'ours.1',
+    clusterEpoch: 'ours.1',
     startWatch: (watch: TreeWatch) => void startedWatches.push(watch),
     stopWatch: () => undefined,
     checkStaleness: () => undefined,
@@ -31,7 +31,7 @@ function watchRegistration(port = 80) {
     address: '127.0.0.1',
     port,
   } as Instance;
-  const registered = { instance, revision: OWN_INCARNATION, history: deps.history };
+  const registered = { instance, revision: OWN_INCARNATION, clusterEpoch: deps.clusterEpoch };
   const nodeWatch = new InstanceNodeWatch(deps, registered, {
     onChanged: ({ revision }) => callbackLog.push(`changed ${revision}`),
     onMissing: () => callbackLog.push('missing'),
@@ -68,7 +68,7 @@ test.each([OWN_INCARNATION, OWN_INCARNATION + 2])(
   (incarnation) => {
     const { deps, callbackLog, deliverSnapshot } = watchRegistration();
     deliverSnapshot(OWN_INCARNATION);
-    deps.history = 'other.1';
+    deps.clusterEpoch = 'other.1';
     deliverSnapshot(incarnation);
     expect(callbackLog).toEqual([`changed ${OWN_INCARNATION}`, 'missing']);
   },

@@ -80,7 +80,7 @@ describe('a client with one endpoint', () => {
       'snapshot 2 other.1 [] marked',
     ]);
     expect(links.cluster.revision).toBeLessThan(10);
-    expect(connection.seen.history).toBe('other.1');
+    expect(connection.seen.clusterEpoch).toBe('other.1');
     expect(warnings()).toMatchInlineSnapshot(`
       [
         "the cluster was replaced by a different one; reloading all data and re-registering",
@@ -108,7 +108,7 @@ describe('a client with one endpoint', () => {
     replaceCluster(fixture, RECOVERED_EPOCH, [A]);
     await time.advance(2_000);
     await tree.set('/s/new', 'y');
-    expect(links.cluster.history).toBe('ours.2.m');
+    expect(links.cluster.clusterEpoch).toBe('ours.2.m');
     cluster.member(A).history = OWN_EPOCH;
     for (const channel of [...cluster.member(A).channels]) channel.fail();
     const readFailure = captureError(tree.get('/s', { timeoutMs: 3_000 }));
@@ -211,7 +211,7 @@ describe('a client whose endpoints belong to two clusters', () => {
     await time.advance(15_000);
     cluster.member(A).crash();
     await time.advance(20_000);
-    expect(links.cluster.history).toBe('ours.1');
+    expect(links.cluster.clusterEpoch).toBe('ours.1');
     cluster.member(A).isDown = false;
     const get = tree.get('/s/a');
     await time.advance(5_000);
@@ -233,7 +233,7 @@ describe('a client whose endpoints belong to two clusters', () => {
     await time.advance(4_000);
     cluster.member(A).isDown = false;
     await time.advance(900);
-    expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'ours.1']);
+    expect([(await get)?.path, links.cluster.clusterEpoch]).toEqual(['/s/a', 'ours.1']);
   });
 
   test('a client switches to the remaining cluster when its own does not come back', async () => {
@@ -245,7 +245,7 @@ describe('a client whose endpoints belong to two clusters', () => {
     cluster.member(B).history = OTHER_EPOCH;
     const get = tree.get('/s/a', { timeoutMs: 20_000 });
     await time.advance(15_000);
-    expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'other.1']);
+    expect([(await get)?.path, links.cluster.clusterEpoch]).toEqual(['/s/a', 'other.1']);
   });
 
   test('a client switches cluster once all its endpoints have moved to the new one, one after another', async () => {
@@ -260,7 +260,7 @@ describe('a client whose endpoints belong to two clusters', () => {
       cluster.member(endpoint).history = OTHER_EPOCH;
       await time.advance(60_000);
     }
-    expect(links.cluster.history).toBe('other.1');
+    expect(links.cluster.clusterEpoch).toBe('other.1');
     expect(events.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
     expect(warnings()).toMatchInlineSnapshot(`
       [

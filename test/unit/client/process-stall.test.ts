@@ -14,7 +14,7 @@ import { firstChoice, TestTime } from '../../support/client/test-time.js';
 test('a cached instance list reads as STALE immediately after a long process stall, before any timer fires', () => {
   const time = new TestTime();
   const ignore = () => undefined;
-  const deps = { random: firstChoice, seen: { revision: 0, history: '' }, onChanged: ignore };
+  const deps = { random: firstChoice, seen: { revision: 0, clusterEpoch: '' }, onChanged: ignore };
   const activity = new StreamActivity(time.nowMs());
   const watches = new WatchSet({ ...deps, time, activity });
   const watch = (path: string) => new TreeWatch(watches, path, { scope: 'subtree' });

@@ -20,7 +20,7 @@ type EndReason = 'close' | 'abort' | 'return' | 'break';
 function setUpWatch(options: WatchOptions = {}) {
   const running = new Set<TreeWatch>();
   const deps = {
-    history: '',
+    clusterEpoch: '',
     startWatch: (watch: TreeWatch) => void running.add(watch),
     stopWatch: (watch: TreeWatch) => void running.delete(watch),
     checkStaleness: () => undefined,

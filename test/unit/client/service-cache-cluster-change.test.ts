@@ -20,7 +20,7 @@ function startLiveView(ids: string) {
   view.watch.confirm(90);
   view.observedStates.length = 0;
   const replaceCluster = (history = OTHER_EPOCH): void => {
-    view.stream.history = history;
+    view.stream.clusterEpoch = history;
     view.watch.markStale(2_500);
     view.watch.assembler.resetForNewEpoch();
   };

@@ -27,7 +27,7 @@ function startLiveView(ids: string, history = RESTORED_EPOCHS[0]!) {
   view.watch.confirm(90);
   view.observedStates.length = 0;
   const restore = (restoredNodes: readonly wire.Node[]): void => {
-    view.stream.history = history;
+    view.stream.clusterEpoch = history;
     view.watch.markStale(2_500);
     view.watch.assembler.resetForNewEpoch();
     view.watch.receive(snapshot(2 ** 50, restoredNodes));
@@ -93,7 +93,7 @@ test('the service cache keeps using its instance list from before a restore, eve
   watch.assembler.resetForNewEpoch();
   watch.receive(snapshot(2 ** 50 + 9, [node('a'), suspectNode('b')]));
   expect(formatCache(known)).toBe('LIVE ac');
-  stream.history = 'c3.1';
+  stream.clusterEpoch = 'c3.1';
   watch.assembler.resetForNewEpoch();
   watch.receive(snapshot(2 ** 51, suspectNodes('ab')));
   expect(formatCache(known)).toBe('LIVE ac');
@@ -108,7 +108,7 @@ test('a service cache that starts after a restore reports the instances from the
 test('after a restore, the service cache keeps its earlier instance list as STALE when the cluster is replaced again by an empty one', () => {
   const { known, watch, stream, restore } = startLiveView('acd');
   restore(suspectNodes('ab'));
-  stream.history = 'c3.1';
+  stream.clusterEpoch = 'c3.1';
   watch.markStale(2_500);
   watch.assembler.resetForNewEpoch();
   watch.receive(snapshot(5, []));

@@ -33,14 +33,14 @@ function snapshot(revision: number, path: string, data: string): wire.WatchRespo
 function setUp(path: string, scope: 'node' | 'children') {
   const ignore = () => undefined;
   const stream = {
-    history: 'first.1',
+    clusterEpoch: 'first.1',
     startWatch: ignore,
     stopWatch: ignore,
     checkStaleness: ignore,
   };
   const watch = new TreeWatch(stream, path, { scope });
   const replaceCluster = (): void => {
-    stream.history = 'second.1';
+    stream.clusterEpoch = 'second.1';
     watch.assembler.resetForNewEpoch();
   };
   return { watch, replaceCluster };

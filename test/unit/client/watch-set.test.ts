@@ -19,7 +19,7 @@ function setUp() {
     time: new TestTime(),
     random: firstChoice,
     activity,
-    seen: { revision: 0, history: '' },
+    seen: { revision: 0, clusterEpoch: '' },
     onChanged: () => undefined,
   });
   let lastId = 0;

@@ -13,7 +13,7 @@ import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-ne
 test('a test cluster starts at the newest cluster version that its build supports', async () => {
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };
   const member = await MemoryMember.create(self, {
-    history: initialEpoch(asClusterId('c'.repeat(16))),
+    clusterEpoch: initialEpoch(asClusterId('c'.repeat(16))),
     initialMembers: [self],
     network: new MemoryNetwork({ schedule: () => {}, policy: RELIABLE_POLICY }),
     random: createSeededRandom(1),

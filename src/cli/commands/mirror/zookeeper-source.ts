@@ -85,8 +85,8 @@ class ServiceNodes {
   }
 
   /**
-   * Returns all instances. If any service has Dubbo's layout, the other nodes are ignored, because
-   * Dubbo stores metadata next to its services.
+   * Returns all instances. If any service has Dubbo's layout, nodes in any other layout are
+   * ignored, because Dubbo stores metadata next to its services.
    */
   list(): SourceList {
     const services = [...this.#services];

@@ -63,7 +63,7 @@ export class SimChannel implements Channel {
     return this.#state === 'connected';
   }
 
-  get history(): ClusterEpoch | undefined {
+  get clusterEpoch(): ClusterEpoch | undefined {
     return this.#epochTracker.lastEpoch;
   }
 

@@ -52,7 +52,7 @@ export class UnaryCall<Request, Response> {
   }
 
   begin(link: Link<MemberEnd>): void {
-    const { id, method, request, timeoutMs, history = '' } = this.#options;
+    const { id, method, request, timeoutMs, clusterEpoch = '' } = this.#options;
     const { path } = method;
     const bytes = method.requestSerialize(request);
     this.#link = link;
@@ -63,7 +63,7 @@ export class UnaryCall<Request, Response> {
       ended: (status: CallStatus | undefined, headers: Metadata | undefined) =>
         this.#end(status, headers),
     };
-    const metadata = createEpochMetadata(history);
+    const metadata = createEpochMetadata(clusterEpoch);
     link.toMember(bytes.length, (member) => {
       member.begin(id, { path, timeoutMs, metadata, end });
       member.message(id, bytes);

@@ -139,7 +139,7 @@ export class TtlServer implements SimProgram {
     this.#recordHeartbeat(
       instance!.incarnation,
       sentMs,
-      channel.history && formatEpochToken(channel.history),
+      channel.clusterEpoch && formatEpochToken(channel.clusterEpoch),
     );
   }
 
