@@ -63,24 +63,24 @@ test('the hot-keys example publishes its keys again after its node is deleted, a
 
 test('the shard-map example maps each key to one shard by name, range or hash, and rejects overlapping or incomplete rules', async () => {
   const file = new URL('../../../docs/examples/shard-map/rules.mjs', import.meta.url).href;
-  const { checked, shardOf, listShards } = await import(file);
+  const { parseRules, findShard, listShards } = await import(file);
   const ranges = [
     ['b', 'b to m'],
     ['n', 'n to z'],
   ];
-  const mixed = checked({ pins: { nina: 'vip' }, ranges, slots: 4 });
-  expect(['nina', 'bob', 'nick'].map((key) => shardOf(mixed, key))).toEqual([
+  const mixed = parseRules({ pins: { nina: 'vip' }, ranges, slots: 4 });
+  expect(['nina', 'bob', 'nick'].map((key) => findShard(mixed, key))).toEqual([
     'vip',
     'b to m',
     'n to z',
   ]);
-  const hashedShards = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
+  const hashedShards = Array.from({ length: 400 }, (_, i) => findShard(mixed, i));
   expect(new Set(hashedShards)).toEqual(new Set(listShards(mixed).slice(3)));
   expect(() =>
-    checked({ ranges: ranges.toReversed(), slots: 4 }),
+    parseRules({ ranges: ranges.toReversed(), slots: 4 }),
   ).toThrowErrorMatchingInlineSnapshot(`[Error: the range from "b" overlaps the one before it]`);
-  expect(() => checked({ ranges })).toThrowErrorMatchingInlineSnapshot(
+  expect(() => parseRules({ ranges })).toThrowErrorMatchingInlineSnapshot(
     `[Error: keys before "b" have no shard: add slots, or a range from ""]`,
   );
-  expect(() => checked({})).toThrow(/slots/);
+  expect(() => parseRules({})).toThrow(/slots/);
 });

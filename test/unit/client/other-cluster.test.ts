@@ -24,9 +24,11 @@ function start(
   fixture.cluster.history = OWN_EPOCH;
   for (const [endpoint, history] of Object.entries(epochsByEndpoint))
     fixture.cluster.member(endpoint).history = history;
-  // Only warnings about the identity of the cluster have the field `own`.
+  // Only warnings about the identity of the cluster have the field `currentClusterEpoch`.
   const warnings = () =>
-    log.warnings.filter(({ fields }) => 'own' in fields).map(({ message }) => message);
+    log.warnings
+      .filter(({ fields }) => 'currentClusterEpoch' in fields)
+      .map(({ message }) => message);
   return { ...fixture, warnings };
 }
 
