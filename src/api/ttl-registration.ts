@@ -6,6 +6,7 @@
  * session only after it has been validated, because any request in the session would renew it.
  */
 
+import { findAuthenticatedIdentity } from '../admission/fair-share.js';
 import { validateBody } from '../codec/command.js';
 import { buildInstance, decodeInstance, decodeSpec, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
@@ -19,7 +20,7 @@ import {
 } from '../model/errors.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import { type Instance, type InstanceSpec, isHealthy } from '../model/instance.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
+import { REQUEST_TIMEOUT_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { validateName } from '../model/path.js';
 import type { Query } from '../server/read-query-types.js';
 import type { CallContext } from './fault-isolation.js';
@@ -32,6 +33,7 @@ import {
   toRejectionError,
 } from './operation.js';
 import { resolveClientAddress, toInstanceSpec, toRegisterCommand } from './registration.js';
+import { RequestQueue } from './request-queue.js';
 import {
   deriveSessionName,
   hasDelegatedChecks,
@@ -111,9 +113,11 @@ export class TtlRegistrations {
   readonly #context: TtlContext;
   /** In-flight registration requests on this member, by session name. */
   readonly #inFlight = new Map<string, InFlightRequest>();
+  readonly #queue: RequestQueue;
 
   constructor(context: TtlContext) {
     this.#context = context;
+    this.#queue = new RequestQueue(context.deps);
   }
 
   /** Registers an instance or renews its registration. Rejects with a RollcallError. */
@@ -123,7 +127,7 @@ export class TtlRegistrations {
   ): Promise<TtlRegistrationResult> {
     const config = this.#parseConfig(message, caller);
     const result = await this.#singleFlight(config, () =>
-      retryOnSessionConflict(() => this.#registerOrRenew(config, caller)),
+      this.#enqueue(config.spec, caller, (queued) => this.#registerOrRenew(config, queued)),
     );
     const isDraining = config.spec.state === 'DRAINING';
     const { readers } = this.#context.service;
@@ -207,8 +211,8 @@ export class TtlRegistrations {
       const validationError = validateName(target[name]);
       if (validationError !== undefined) throw invalidArgument(`${name}: ${validationError}`);
     }
-    return retryOnSessionConflict(() =>
-      withLocalClient(this.#context, caller, async (client) => {
+    return this.#enqueue(target, caller, (queued) =>
+      withLocalClient(this.#context, queued, async (client) => {
         const { existing } = await readRegistration(client, target);
         const isOwner =
           existing &&
@@ -219,6 +223,23 @@ export class TtlRegistrations {
         await joinSession(client, existing);
         return action(existing, client);
       }),
+    );
+  }
+
+  /**
+   * Runs `attempt` after the caller's earlier requests for the instance, and retries it after a
+   * conflict. A member attaches a session to one request at a time, so concurrent requests would
+   * detach each other.
+   */
+  #enqueue<Result>(
+    { service, id }: RegistrationTarget,
+    caller: TtlCaller,
+    attempt: (caller: TtlCaller) => Promise<Result>,
+  ): Promise<Result> {
+    const { identities, namespace = '' } = caller.principal;
+    const key = JSON.stringify([findAuthenticatedIdentity(identities), namespace, service, id]);
+    return this.#queue.run(key, caller.timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, (timeoutMs) =>
+      retryOnSessionConflict(() => attempt({ ...caller, timeoutMs })),
     );
   }
 
