@@ -66,8 +66,15 @@ export interface TtlCaller extends RequestContext, Pick<CallerInfo, 'allowedRese
   readonly checks?: string | undefined;
 }
 
+/**
+ * Returns the instance to register, given the requested one and the TTL registration that it
+ * replaces. It must not change the service, ID, address or port.
+ */
+type MergeSpec = (requested: InstanceSpec, existing: InstanceSpec | undefined) => InstanceSpec;
+
 interface TtlConfig {
   readonly spec: InstanceSpec;
+  readonly merge: MergeSpec;
   readonly takeover: boolean;
   readonly secretHash: Uint8Array;
   readonly ttlMs: number;
@@ -120,12 +127,16 @@ export class TtlRegistrations {
     this.#queue = new RequestQueue(context.deps);
   }
 
-  /** Registers an instance or renews its registration. Rejects with a RollcallError. */
+  /**
+   * Registers an instance or renews its registration. `merge` is for protocols in which some data
+   * outlasts a new registration. Rejects with a RollcallError.
+   */
   async register(
     message: wire.RegisterTtlRequest,
     caller: TtlCaller,
+    merge: MergeSpec = (requested) => requested,
   ): Promise<TtlRegistrationResult> {
-    const config = this.#parseConfig(message, caller);
+    const config = { ...this.#parseConfig(message, caller), merge };
     const result = await this.#singleFlight(config, () =>
       this.#enqueue(config.spec, caller, (queued) => this.#registerOrRenew(config, queued)),
     );
@@ -140,16 +151,17 @@ export class TtlRegistrations {
 
   /**
    * Renews a TTL registration, for protocols whose heartbeat does not repeat the full registration.
-   * If `update` is given, it also changes the instance. Rejects with NO_NODE if the caller has no
-   * such registration, and with ID_IN_USE if another server owns it.
+   * If `update` is given, it also changes the instance; it receives the self-reported data, without
+   * an operator's drain. Rejects with NO_NODE if the caller has no such registration, and with
+   * ID_IN_USE if another server owns it.
    */
   renew(
     target: RegistrationTarget,
     caller: TtlCaller,
-    update?: (currentInstance: Instance) => InstanceSpec,
+    update?: (currentInstance: Instance) => InstanceSpec | undefined,
   ): Promise<Instance> {
     return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
-      const spec = update?.(instance);
+      const spec = update?.({ ...instance, ...toStoredSpec({ instance, node }) });
       if (spec === undefined || matchesStoredSpec(spec, { instance, data: node.data }))
         await client.touch();
       else await client.write(toRegisterCommand(spec, UPDATE_IN_PLACE), session.lastSeq + 1);
@@ -164,9 +176,9 @@ export class TtlRegistrations {
    */
   reportTimeout(target: RegistrationTarget, caller: TtlCaller, timeoutMs: number): Promise<void> {
     const { service, id } = target;
-    return this.#runAsOwner(target, caller, async ({ node, session }, client) => {
+    return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
       // Check the instance's self-reported state, ignoring an operator's drain.
-      if (!isHealthy(decodeSpec(service, id, node.data)!)) await client.touch();
+      if (!isHealthy(toStoredSpec({ instance, node }))) await client.touch();
       else
         await client.write({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
     });
@@ -276,7 +288,7 @@ export class TtlRegistrations {
     }
   }
 
-  #parseConfig(message: wire.RegisterTtlRequest, caller: TtlCaller): TtlConfig {
+  #parseConfig(message: wire.RegisterTtlRequest, caller: TtlCaller): Omit<TtlConfig, 'merge'> {
     const { deps, service } = this.#context;
     const address = resolveClientAddress(caller.address, service);
     const { allowedReservedTag } = caller;
@@ -399,14 +411,15 @@ async function registerInSession(
   config: TtlConfig,
   client: LocalClient,
 ): Promise<RegisteredInstance> {
-  const { spec, takeover } = config;
-  const { existing, revision } = await readRegistration(client, spec);
+  const { takeover } = config;
+  const { existing, revision } = await readRegistration(client, config.spec);
   // No write is needed if the registration is already stored: only the TTL changed, or the same
   // request has succeeded through another member.
   if (isUnchanged(existing, config)) {
     await client.touch();
     return { instance: existing.instance, revision };
   }
+  const spec = config.merge(config.spec, existing && toStoredSpec(existing));
   const result = await client.write(
     toRegisterCommand(spec, { isStatic: false, takeover }),
     lastSeq + 1,
@@ -419,7 +432,7 @@ async function registerInSession(
 
 function isUnchanged(
   existingRegistration: TtlRegistration | undefined,
-  { spec, secretHash, ttlMs }: TtlConfig,
+  { spec, merge, secretHash, ttlMs }: TtlConfig,
 ): existingRegistration is TtlRegistration {
   if (
     existingRegistration === undefined ||
@@ -427,7 +440,16 @@ function isUnchanged(
   )
     return false;
   const { instance, node, session } = existingRegistration;
-  return session.timeoutMs === ttlMs && matchesStoredSpec(spec, { instance, data: node.data });
+  const merged = merge(spec, toStoredSpec(existingRegistration));
+  return session.timeoutMs === ttlMs && matchesStoredSpec(merged, { instance, data: node.data });
+}
+
+/** Returns the instance as its owner reported it, without an operator's drain. */
+function toStoredSpec({
+  instance,
+  node,
+}: Pick<TtlRegistration, 'instance' | 'node'>): InstanceSpec {
+  return decodeSpec(instance.service, instance.id, node.data)!;
 }
 
 async function readRegistration(client: LocalClient, { service, id }: RegistrationTarget) {
