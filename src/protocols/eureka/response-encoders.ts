@@ -1,7 +1,8 @@
 /**
  * Encodes the catalog as Eureka responses (all applications, one application or one instance) in
- * JSON and XML. A delta request also gets the full list: Eureka clients verify a delta only by
- * counting instances, so they could not reliably detect missed changes.
+ * JSON and XML. Eureka clients verify a delta with a hash that only counts instances, so a delta
+ * contains the full list, which is correct after any gap. It also lists recently removed instances
+ * as DELETED, for clients that do not verify the hash.
  */
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
@@ -11,7 +12,13 @@ import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
-import { type EurekaInstanceInfo, toEurekaStatus, toInstanceInfo } from './instance-conversion.js';
+import {
+  type EurekaInstanceInfo,
+  getVipAddress,
+  toInstanceInfo,
+  type VipField,
+} from './instance-conversion.js';
+import { toEurekaStatus } from './status.js';
 
 export type Format = 'json' | 'xml';
 
@@ -28,6 +35,7 @@ interface FormatWriter {
    * change resends the full list.
    */
   readonly instance: (instance: Instance) => string;
+  readonly deletedInstance: (instance: Instance) => string;
 }
 
 const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
@@ -39,7 +47,8 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['{"application":', '}'],
     application: (name) => [`{"name":${JSON.stringify(name)},"instance":[`, ']}'],
-    instance: memoizeWeak((instance) => JSON.stringify(instanceJson(toInstanceInfo(instance)))),
+    instance: memoizeWeak((instance) => instanceJson(toInstanceInfo(instance, 'ADDED'))),
+    deletedInstance: memoizeWeak((instance) => instanceJson(toInstanceInfo(instance, 'DELETED'))),
   },
   xml: {
     itemSeparator: '',
@@ -49,15 +58,10 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['', ''],
     application: (name) => [`<application>${xmlElement('name', name)}`, '</application>'],
-    instance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance))),
+    instance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance, 'ADDED'))),
+    deletedInstance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance, 'DELETED'))),
   },
 };
-
-/**
- * The Java class of `dataCenterInfo`. It is the same in JSON and XML, since clients read the same
- * list in both formats.
- */
-const DATA_CENTER_INFO_CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 
 /**
  * Routing options for Eureka responses. Instance weights are not used, because Eureka clients do
@@ -67,30 +71,71 @@ const WEIGHTS = { maxWeight: 'none' } as const;
 
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
+type Catalog = Pick<CatalogState, 'services' | 'splits' | 'lastChangeRevision'>;
+
+/** The removed instances that a delta lists. */
+export interface Deletions {
+  readonly instances: readonly Instance[];
+  /** Identifies the list among those for the same catalog. */
+  readonly key: string;
+}
+
 const bodies = new BodyCache();
+/** Clients choose the VIP addresses, so these bodies must not evict those of the full list. */
+const vipBodies = new BodyCache();
+
+/** Returns the instances of one service that appear in Eureka's lists. */
+export function listInstances({ services, splits }: Catalog, name: string): readonly Instance[] {
+  return effectiveInstances(services.get(name) ?? [], splits.get(name), WEIGHTS);
+}
+
+function listAllInstances(catalog: Catalog): readonly Instance[] {
+  return [...catalog.services.keys()].flatMap((name) => listInstances(catalog, name));
+}
+
+/** Returns the key by which Eureka clients tell instances apart. */
+export function toInstanceKey({ service, id }: Instance): string {
+  return `${service.toUpperCase()}/${id}`;
+}
 
 /**
  * Returns the Eureka response body that lists all applications. It is cached per revision and
  * format.
  */
-export function encodeApplications(
-  {
-    services,
-    splits,
-    lastChangeRevision,
-  }: Pick<CatalogState, 'services' | 'splits' | 'lastChangeRevision'>,
+export function encodeApplications(catalog: Catalog, format: Format, time: Time): Promise<Buffer> {
+  return bodies.get(catalog.services, format, () =>
+    encodeInSlices(serializeApplications(catalog, listAllInstances(catalog), format), time),
+  );
+}
+
+/** All applications and the removed instances, encoded once for each revision and format. */
+export function encodeDelta(
+  catalog: Catalog,
+  deletions: Deletions,
   format: Format,
   time: Time,
 ): Promise<Buffer> {
-  return bodies.get(services, format, () => {
-    const instances = [...services].flatMap(([name, registeredInstances]) =>
-      effectiveInstances(registeredInstances, splits.get(name), WEIGHTS),
+  if (deletions.instances.length === 0) return encodeApplications(catalog, format, time);
+  return bodies.get(catalog.services, `${format} ${deletions.key}`, () => {
+    const instances = listAllInstances(catalog);
+    const listed = new Set(instances.map(toInstanceKey));
+    const deleted = deletions.instances.filter((instance) => !listed.has(toInstanceKey(instance)));
+    return encodeInSlices(serializeApplications(catalog, instances, format, deleted), time);
+  });
+}
+
+/** The instances that have `address` in their comma-separated list of VIP addresses. */
+export function encodeVip(
+  catalog: Catalog,
+  { field, address }: { readonly field: VipField; readonly address: string },
+  format: Format,
+  time: Time,
+): Promise<Buffer> {
+  return vipBodies.get(catalog.services, `${format} ${field} ${address}`, () => {
+    const instances = listAllInstances(catalog).filter((instance) =>
+      getVipAddress(instance, field).split(',').includes(address),
     );
-    const delimiters = FORMAT_WRITERS[format].applicationsEnvelope(
-      lastChangeRevision,
-      computeAppsHashCode(instances),
-    );
-    return encodeInSlices(serializeList(instances, delimiters, format), time);
+    return encodeInSlices(serializeApplications(catalog, instances, format), time);
   });
 }
 
@@ -128,12 +173,27 @@ export function encodeInstance(
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
+function serializeApplications(
+  { lastChangeRevision }: Catalog,
+  instances: readonly Instance[],
+  format: Format,
+  deleted: readonly Instance[] = [],
+) {
+  const hash = computeAppsHashCode(instances);
+  const delimiters = FORMAT_WRITERS[format].applicationsEnvelope(lastChangeRevision, hash);
+  return serializeList([...instances, ...deleted], delimiters, format, new Set(deleted));
+}
+
 function* serializeList(
   instances: readonly Instance[],
   [openingText, closingText]: Delimiters,
   format: Format,
+  deleted?: ReadonlySet<Instance>,
 ) {
-  const { application, instance: serializeInstance, itemSeparator } = FORMAT_WRITERS[format];
+  const writer = FORMAT_WRITERS[format];
+  const { application, itemSeparator } = writer;
+  const serializeInstance = (instance: Instance) =>
+    deleted?.has(instance) ? writer.deletedInstance(instance) : writer.instance(instance);
   let separator = '';
   yield openingText;
   // Clients use upper-case names, so services that differ only in case are one application.
@@ -161,63 +221,39 @@ function computeAppsHashCode(instances: readonly Instance[]): string {
   return statuses.map((status) => `${status}_${counts.get(status)}_`).join('');
 }
 
-/** Returns the fields that are the same in JSON and XML, in the order that Eureka writes them. */
-function plainFields(info: EurekaInstanceInfo) {
-  const { id, app, service, hostName, ipAddr, status, urls, updatedAt, dirtyAt } = info;
-  return {
-    instanceId: id,
-    hostName,
-    app,
-    ipAddr,
-    status,
-    countryId: 1,
-    ...urls,
-    vipAddress: service,
-    secureVipAddress: service,
-    isCoordinatingDiscoveryServer: 'false',
-    actionType: 'ADDED',
-    lastUpdatedTimestamp: `${updatedAt}`,
-    lastDirtyTimestamp: `${dirtyAt}`,
-  };
-}
-
-/**
- * Returns Eureka's `port` and `securePort`. An instance has one port, so the other is disabled,
- * with a number that clients treat as unset.
- */
-function toEurekaPorts({ port, isSecure }: EurekaInstanceInfo) {
-  return {
-    port: { number: port, isEnabled: !isSecure },
-    securePort: { number: isSecure ? port : 443, isEnabled: isSecure },
-  };
-}
-
-function instanceJson(info: EurekaInstanceInfo) {
-  const { port, securePort } = toEurekaPorts(info);
-  const { metadata, renewal } = info;
-  return {
-    ...plainFields(info),
-    overriddenStatus: 'UNKNOWN',
+function instanceJson(info: EurekaInstanceInfo): string {
+  const { fields, overriddenStatus, ports, dataCenter, leaseInfo, metadata } = info;
+  const { port, securePort } = ports;
+  return JSON.stringify({
+    ...fields,
+    overriddenStatus,
     port: { $: port.number, '@enabled': `${port.isEnabled}` },
     securePort: { $: securePort.number, '@enabled': `${securePort.isEnabled}` },
-    dataCenterInfo: { '@class': DATA_CENTER_INFO_CLASS, name: 'MyOwn' },
-    leaseInfo: renewal,
+    dataCenterInfo: {
+      '@class': dataCenter.className,
+      name: dataCenter.name,
+      metadata: dataCenter.metadata,
+    },
+    leaseInfo,
     metadata,
-  };
+  });
 }
 
 function instanceXml(info: EurekaInstanceInfo): string {
-  const fields = Object.entries(plainFields(info)).map(([name, value]) => xmlElement(name, value));
-  const ports = Object.entries(toEurekaPorts(info)).map(
+  const fields = Object.entries(info.fields).flatMap(([name, value]) =>
+    value === undefined ? [] : xmlElement(name, value),
+  );
+  const ports = Object.entries(info.ports).map(
     ([name, { number, isEnabled }]) => `<${name} enabled="${isEnabled}">${number}</${name}>`,
   );
-  const dataCenter = `<dataCenterInfo class="${DATA_CENTER_INFO_CLASS}"><name>MyOwn</name></dataCenterInfo>`;
+  const { className, name, metadata } = info.dataCenter;
+  const dataCenter = xmlElement('name', name) + (metadata ? xmlGroup('metadata', metadata) : '');
   const parts = [
     ...fields,
     ...ports,
-    xmlElement('overriddenstatus', 'UNKNOWN'),
-    dataCenter,
-    xmlGroup('leaseInfo', info.renewal),
+    xmlElement('overriddenstatus', info.overriddenStatus),
+    `<dataCenterInfo class="${className}">${dataCenter}</dataCenterInfo>`,
+    xmlGroup('leaseInfo', info.leaseInfo),
     xmlGroup('metadata', info.metadata),
   ];
   return `<instance>${parts.join('')}</instance>`;

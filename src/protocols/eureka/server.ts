@@ -5,6 +5,7 @@
 
 import type { TtlCaller } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
+import type { InstanceSpec } from '../../model/instance.js';
 import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
 import { toStateEnum } from '../../rpc/proto-conversions.js';
 import { fromJson } from '../../rpc/proto-json.js';
@@ -18,19 +19,21 @@ import {
   createErrorMapper,
 } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
-import {
-  EUREKA_METADATA_TAG,
-  isOutdated,
-  parseEurekaStatus,
-  parseRegistration,
-} from './instance-conversion.js';
-import { parseInstanceBody } from './request-body.js';
+import type { VipField } from './instance-conversion.js';
+import { extendLease, getLeaseDelegation, startLeaseRenewer } from './long-leases.js';
+import { EUREKA_METADATA_TAG, getEurekaMetadata } from './metadata.js';
+import { parseRegistration } from './registration.js';
+import { parseInstanceBody, readInteger } from './request-body.js';
 import {
   encodeApplication,
   encodeApplications,
+  encodeDelta,
   encodeInstance,
+  encodeVip,
   type Format,
 } from './response-encoders.js';
+import { inheritOverride, parseStatus, removeOverride, setOverride } from './status.js';
+import { getTombstones } from './tombstones.js';
 
 /** Chooses the response format. Clients that do not ask for JSON expect XML. */
 function negotiateFormat({ headers }: Pick<CompatRequest, 'headers'>): Format {
@@ -47,16 +50,36 @@ function createResponse(format: Format, body: string | Buffer): CompatResponse {
  */
 const ALL_SERVICES = '';
 
-async function getApplications(
-  request: CompatRequest,
-  { catalogCache, service, time }: CompatDeps,
-): Promise<CompatResponse> {
-  const catalog = await catalogCache.readAll({ identities: request.identities });
+async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
+  const catalog = await deps.catalogCache.readAll({ identities });
+  // Every instance that a client has seen must get a tombstone when it is removed.
+  await getTombstones(deps).refresh();
   // Record a fixed poll interval for Eureka clients, which determines how long draining instances
   // wait. The real interval cannot be measured when several clients share an address.
-  service.readers.recordPoll(ALL_SERVICES, EUREKA_PROPAGATION_MS);
+  deps.service.readers.recordPoll(ALL_SERVICES, EUREKA_PROPAGATION_MS);
+  return catalog;
+}
+
+async function getApplications(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const catalog = await pollCatalog(request, deps);
   const format = negotiateFormat(request);
-  return createResponse(format, await encodeApplications(catalog, format, time));
+  return createResponse(format, await encodeApplications(catalog, format, deps.time));
+}
+
+async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const catalog = await pollCatalog(request, deps);
+  const deletions = getTombstones(deps).list(request.identities);
+  const format = negotiateFormat(request);
+  return createResponse(format, await encodeDelta(catalog, deletions, format, deps.time));
+}
+
+function createVipHandler(field: VipField): CompatRoute['handle'] {
+  return async (request, deps) => {
+    const catalog = await pollCatalog(request, deps);
+    const vip = { field, address: request.pathParams.address! };
+    const format = negotiateFormat(request);
+    return createResponse(format, await encodeVip(catalog, vip, format, deps.time));
+  };
 }
 
 async function readService(
@@ -83,15 +106,29 @@ async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<Co
   return text === undefined ? { status: 404 } : createResponse(format, text);
 }
 
+/** Finds an instance by its ID alone. If several services have the ID, the first by name wins. */
+async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const { identities, pathParams } = request;
+  const { services } = await deps.catalogCache.readAll({ identities });
+  for (const [app, instances] of services)
+    if (instances.some(({ id }) => id === pathParams.id))
+      return getInstance({ ...request, pathParams: { ...pathParams, app } }, deps);
+  return { status: 404 };
+}
+
 const APP_ROUTES = [
   { verb: 'GET', path: '/apps', handle: getApplications },
-  { verb: 'GET', path: '/apps/delta', handle: getApplications },
+  { verb: 'GET', path: '/apps/delta', handle: getDelta },
   { verb: 'GET', path: '/apps/:app', handle: getApplication },
   { verb: 'GET', path: '/apps/:app/:id', handle: getInstance },
   { verb: 'POST', path: '/apps/:app', handle: register },
   { verb: 'PUT', path: '/apps/:app/:id', handle: renew },
   { verb: 'DELETE', path: '/apps/:app/:id', handle: deregister },
   { verb: 'PUT', path: '/apps/:app/:id/status', handle: setStatus },
+  { verb: 'DELETE', path: '/apps/:app/:id/status', handle: deleteStatus },
+  { verb: 'GET', path: '/instances/:id', handle: findInstance },
+  { verb: 'GET', path: '/vips/:address', handle: createVipHandler('vipAddress') },
+  { verb: 'GET', path: '/svips/:address', handle: createVipHandler('secureVipAddress') },
 ] as const satisfies readonly CompatRoute[];
 
 /** Eureka clients are configured with either of these base paths. */
@@ -121,6 +158,14 @@ export const EUREKA_API: CompatApi = {
     const [, ...password] = Buffer.from(base64Credentials, 'base64').toString('utf8').split(':');
     return `Bearer ${password.join(':')}`;
   },
+  startBackgroundTasks: (deps) => {
+    const stopTombstones = getTombstones(deps).start();
+    const stopLeaseRenewer = startLeaseRenewer(deps);
+    return () => {
+      stopTombstones();
+      stopLeaseRenewer();
+    };
+  },
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
 };
 
@@ -143,13 +188,17 @@ function toTtlCaller({ identities, address }: CompatRequest): TtlCaller {
   };
 }
 
-function toInstanceKey({ pathParams }: CompatRequest) {
+function toTarget({ pathParams }: CompatRequest) {
   return { service: pathParams.app!.toLowerCase(), id: pathParams.id! };
 }
 
-export async function register(
+function readDirtyAt({ query }: CompatRequest): number | undefined {
+  return readInteger(Object.fromEntries(query), 'lastDirtyTimestamp', Number.MAX_SAFE_INTEGER);
+}
+
+async function register(
   request: CompatRequest,
-  { ttlRegistrations }: CompatDeps,
+  { ttlRegistrations, time }: CompatDeps,
 ): Promise<CompatResponse> {
   const registration = parseRegistration(
     request.pathParams.app!,
@@ -161,50 +210,67 @@ export async function register(
     label: 'eureka',
     takeover: true,
   };
-  await ttlRegistrations.register(fromJson('RegisterTtlRequest', message), toTtlCaller(request));
+  await ttlRegistrations.register(
+    fromJson('RegisterTtlRequest', message),
+    { ...toTtlCaller(request), checks: getLeaseDelegation(registration) },
+    (requested, existing) =>
+      extendLease(inheritOverride(requested, existing), existing, time.wallMs()),
+  );
   return { status: 204 };
+}
+
+/** Renews the lease, and applies `update` to the instance. Returns the instance as it was before. */
+function renewLease(
+  request: CompatRequest,
+  { ttlRegistrations, time }: CompatDeps,
+  update = (current: InstanceSpec) => current,
+) {
+  return ttlRegistrations.renew(toTarget(request), toTtlCaller(request), (current) => {
+    const updated = extendLease(update(current), current, time.wallMs());
+    return updated === current ? undefined : updated;
+  });
 }
 
 /**
  * Handles a Eureka heartbeat. If the instance is unknown or outdated, responds with 404 and an
  * empty body, which is the only response that makes all client libraries register again.
+ * An instance whose status is UNKNOWN must register again too.
  */
-export function renew(
-  request: CompatRequest,
-  { ttlRegistrations }: CompatDeps,
-): Promise<CompatResponse> {
+function renew(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const clientDirtyAt = readDirtyAt(request) ?? 0;
   return catchNotFound(async () => {
-    const instance = await ttlRegistrations.renew(toInstanceKey(request), toTtlCaller(request));
-    const dirtyAt = Number(request.query.get('lastDirtyTimestamp') ?? 0);
-    return { status: isOutdated(instance, dirtyAt) ? 404 : 200 };
+    const { dirtyAt, isStatusUnknown } = getEurekaMetadata(await renewLease(request, deps));
+    const isOutdated = dirtyAt !== undefined && clientDirtyAt > dirtyAt;
+    return { status: isOutdated || isStatusUnknown ? 404 : 200 };
   });
 }
 
-export function deregister(
+function deregister(
   request: CompatRequest,
   { ttlRegistrations }: CompatDeps,
 ): Promise<CompatResponse> {
   return catchNotFound(async () => {
-    await ttlRegistrations.deregister(toInstanceKey(request), toTtlCaller(request));
+    await ttlRegistrations.deregister(toTarget(request), toTtlCaller(request));
     return { status: 200 };
   });
 }
 
-/** Sets the state that the instance reports for itself. An operator's override remains in force. */
-export function setStatus(
-  request: CompatRequest,
-  { ttlRegistrations }: CompatDeps,
-): Promise<CompatResponse> {
-  const state = parseEurekaStatus(request.query.get('value') ?? 'UP');
+/** Sets Eureka's status override. An operator's drain remains in force. */
+function setStatus(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const status = parseStatus(request.query.get('value') ?? '', 'value');
+  const dirtyAt = readDirtyAt(request);
   return catchNotFound(async () => {
-    await ttlRegistrations.renew(
-      toInstanceKey(request),
-      toTtlCaller(request),
-      (currentInstance) => ({
-        ...currentInstance,
-        state,
-      }),
-    );
+    await renewLease(request, deps, (current) => setOverride(current, status, dirtyAt));
+    return { status: 200 };
+  });
+}
+
+/** Removes Eureka's status override. An operator's drain remains in force. */
+function deleteStatus(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const status = parseStatus(request.query.get('value') ?? 'UNKNOWN', 'value');
+  const dirtyAt = readDirtyAt(request);
+  return catchNotFound(async () => {
+    await renewLease(request, deps, (current) => removeOverride(current, status, dirtyAt));
     return { status: 200 };
   });
 }

@@ -66,6 +66,9 @@ const SPRING_REGISTRATION = {
   },
 };
 
+const registerSpring = (app: string) =>
+  request('POST', `/apps/${app}`, { instance: { ...SPRING_REGISTRATION.instance, app } });
+
 test('a Eureka registration appears in the catalog and is returned by /apps as it was sent', async () => {
   expect(await request('POST', '/apps/ORDERS', SPRING_REGISTRATION)).toEqual({
     status: 204,
@@ -74,7 +77,7 @@ test('a Eureka registration appears in the catalog and is returned by /apps as i
   const [instance] = await listInstances('orders');
   expect(instance).toMatchObject({
     id: 'h1:orders:8080',
-    address: 'h1.example.org',
+    address: '10.0.0.7',
     port: 8080,
     zone: 'z1',
     state: 'UP',
@@ -105,7 +108,7 @@ test('a Eureka registration appears in the catalog and is returned by /apps as i
 
 describe('Eureka heartbeats', () => {
   test('a heartbeat is accepted with the app name in any case, and with or without URL-encoded separators', async () => {
-    await request('POST', '/apps/orders-mn', SPRING_REGISTRATION);
+    await registerSpring('orders-mn');
     for (const path of ['orders-mn/h1%3Aorders%3A8080', 'ORDERS-MN/h1:orders:8080?status=UP'])
       expect((await request('PUT', `/apps/${path}`)).status).toBe(200);
   });
@@ -133,7 +136,7 @@ describe('unusual Eureka registrations', () => {
     return registered!;
   };
 
-  test.each([900, 1, 0.0004, -5, 12.3456, null])(
+  test.each([900, 2, 0, -5, 12.3456, null])(
     'accepts a registration with a lease of %s seconds',
     async (durationInSecs) => {
       await expectAccepted({ leaseInfo: { durationInSecs } });
@@ -165,12 +168,17 @@ describe('unusual Eureka registrations', () => {
       }),
   );
 
-  test('accepts a registration with deeply nested arrays in its metadata, and drops them', async () => {
+  test('converts scalar metadata to strings and treats null as missing', async () => {
+    const { tags } = await expectAccepted({ metadata: { is: true, nothing: null } });
+    expect(tags).toMatchObject({ is: 'true' });
+    expect(tags).not.toHaveProperty('nothing');
+  });
+
+  test('rejects a registration with deeply nested arrays in its metadata', async () => {
     let deep: unknown[] = [];
     for (let i = 0; i < 2_000; i++) deep = [deep];
-    const { tags } = await expectAccepted({ metadata: { deep, is: true, nothing: null } });
-    expect(tags).toMatchObject({ is: 'true' });
-    expect(tags).not.toHaveProperty('deep');
+    const instance = { ...MINIMAL_INSTANCE, metadata: { deep } };
+    expect((await request('POST', '/apps/ODD', { instance })).status).toBe(400);
   });
 
   test('accepts a registration with the fields of a JavaScript client and a lowercase status', async () => {
@@ -194,7 +202,7 @@ test('after a Eureka client has fetched the registry, a draining instance waits 
 });
 
 test("a status set through the Eureka API is returned, but does not undo an operator's drain", async () => {
-  await request('POST', '/apps/STATES', SPRING_REGISTRATION);
+  await registerSpring('STATES');
   const path = '/apps/STATES/h1:orders:8080';
   const status = async () => JSON.parse((await request('GET', path)).text).instance.status;
   expect((await request('PUT', `${path}/status?value=OUT_OF_SERVICE`)).status).toBe(200);
@@ -207,7 +215,7 @@ test("a status set through the Eureka API is returned, but does not undo an oper
 });
 
 test('DELETE deregisters a Eureka instance, and a second DELETE returns 404', async () => {
-  await request('POST', '/apps/LEAVES', SPRING_REGISTRATION);
+  await registerSpring('LEAVES');
   expect((await request('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(200);
   expect(await listInstances('leaves')).toEqual([]);
   expect((await request('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(404);
@@ -219,20 +227,22 @@ test('/apps/delta returns the full registry, with a new versions__delta after ea
   const next = await fetchRegistry('/apps/delta');
   expect(next.versions__delta).not.toBe(first.versions__delta);
   expect(next.application).toHaveLength(first.application.length + 1);
-  expect(next).toEqual(await fetchRegistry());
+  expect(next.application).toEqual(expect.arrayContaining((await fetchRegistry()).application));
 });
 
-test('after two instances replace two others, merging the Eureka delta gives a count mismatch that forces a full registry fetch', async () => {
+test('when two instances replace two others, a client that missed the deletions gets a count mismatch that forces a full fetch', async () => {
   interface DeltaInstance {
     readonly app: string;
     readonly instanceId: string;
+    readonly actionType: string;
   }
   const fetchDelta = async () => {
     const { application, apps__hashcode: hash } = await fetchRegistry('/apps/delta');
     const all: DeltaInstance[] = application.flatMap(
       ({ instance }: { instance: DeltaInstance[] }) => instance,
     );
-    return { hash, all: all.map(({ app, instanceId }) => `${app}/${instanceId}`) };
+    const added = all.filter(({ actionType }) => actionType === 'ADDED');
+    return { hash, all: added.map(({ app, instanceId }) => `${app}/${instanceId}`) };
   };
   const register = (id: string) =>
     client.register('swap', { port: 1, address: '10.0.0.1' }, { id });

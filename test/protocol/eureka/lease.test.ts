@@ -1,6 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { startEurekaMember } from '../../support/protocols/eureka.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const headers = { accept: 'application/json', 'content-type': 'application/json' };
@@ -39,4 +41,39 @@ test('a Eureka lease expires after its duration unless it is renewed', async () 
 
   await time.advance(25_000);
   expect(await listInstanceIds()).toEqual([]);
+});
+
+test('a lease that exceeds the longest session lasts without a heartbeat, and then expires', async () => {
+  const { eureka, harness } = await startEurekaMember();
+  await eureka.register({ leaseInfo: { durationInSecs: 700 } });
+  await harness.time.advance(699_000);
+  expect(await eureka.getInstance()).toMatchObject({
+    status: 'UP',
+    leaseInfo: { durationInSecs: 700 },
+  });
+  await harness.time.advance(365_000);
+  expect(await eureka.getStatusCode('PUT /apps/WEB/a')).toBe(404);
+});
+
+test("heartbeats extend a long lease with one write in five minutes, which does not store an operator's drain", async () => {
+  const { eureka, harness, client } = await startEurekaMember();
+  const read = async () => {
+    const { instances } = await harness.call(services.Catalog.Instances, { service: 'web' });
+    return instances[0]!.revision;
+  };
+  await eureka.register({ leaseInfo: { durationInSecs: 10_000 } });
+  await client.admin.drain('web', 'a', { reason: 'deploy' });
+  const revisions = [await read()];
+  for (const waitMs of [290_000, 20_000, 20_000]) {
+    await harness.time.advance(waitMs);
+    expect(await eureka.getStatusCode('PUT /apps/WEB/a')).toBe(200);
+    revisions.push(await read());
+  }
+  expect(revisions.slice(1).map((revision, i) => revision > revisions[i]!)).toEqual([
+    false,
+    true,
+    false,
+  ]);
+  await client.admin.undrain('web', 'a');
+  expect(await eureka.getInstance()).toMatchObject({ status: 'UP' });
 });

@@ -474,7 +474,7 @@ const MAY_COMPARE_UP = [
   'cli/explain-suspect-instances.ts',
   'protocols/consul/agent-endpoints.ts',
   'protocols/consul/json-entries.ts',
-  'protocols/eureka/instance-conversion.ts',
+  'protocols/eureka/status.ts',
 ];
 
 /**

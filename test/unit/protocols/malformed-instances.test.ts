@@ -54,7 +54,21 @@ const arbitraryInstance = fc
       'maintenance',
       'probes',
     ]),
-    eureka: tagText({}, ['hostName', 'ipAddr', 'homePageUrl', 'durationInSecs', 'dirtyAt']),
+    eureka: tagText({}, [
+      'hostName',
+      'ipAddr',
+      'homePageUrl',
+      'durationInSecs',
+      'dirtyAt',
+      'port',
+      'securePort',
+      'countryId',
+      'dataCenter',
+      'amazon',
+      'weight',
+      'vipAddress',
+      'overriddenStatus',
+    ]),
     tags: fc.dictionary(name, anything),
     json: corrupted({ address: '10.0.0.2', port: 1 }, [
       'weight',
@@ -116,7 +130,10 @@ test('Eureka responses keep their field types when a service has a malformed ins
     const catalog = { ...makeCatalog(instances), splits: new Map() };
     const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
     for (const entry of applications.application[0].instance) {
-      expect([entry.hostName, entry.ipAddr, entry.homePageUrl]).toSatisfy(areStrings);
+      const { hostName, ipAddr, homePageUrl = '', vipAddress, overriddenStatus } = entry;
+      expect([hostName, ipAddr, homePageUrl, vipAddress, overriddenStatus]).toSatisfy(areStrings);
+      for (const value of [entry.port.$, entry.securePort.$, entry.countryId])
+        expect(value).toSatisfy(isInt32);
       expect(entry.leaseInfo.durationInSecs).toSatisfy(isInt32);
       expect(entry.leaseInfo.registrationTimestamp).toSatisfy(Number.isSafeInteger);
       expect(entry.lastDirtyTimestamp).toMatch(/^\d{1,16}$/);

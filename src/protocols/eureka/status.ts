@@ -1,0 +1,107 @@
+/**
+ * Maps Eureka's statuses to the catalog's states, and implements Eureka's status override. Pure.
+ *
+ * The override is stored in the registration and ends with it, as in Eureka. It is not an
+ * operator's drain, which needs the `operate` permission: applications set their own override, and
+ * must not be able to undo a drain that way.
+ */
+import { receivesTraffic } from '../../catalog/routing.js';
+import { invalidArgument } from '../../model/errors.js';
+import type { InstanceSpec, InstanceState } from '../../model/instance.js';
+import { getEurekaMetadata, STATUSES, type Status, withEurekaMetadata } from './metadata.js';
+
+type StatusFields = Pick<InstanceSpec, 'state' | 'tags'>;
+
+const STATUS_BY_STATE: Readonly<Record<InstanceState, Status>> = {
+  UP: 'UP',
+  STARTING: 'STARTING',
+  DOWN: 'DOWN',
+  DRAINING: 'OUT_OF_SERVICE',
+};
+
+const STATE_BY_STATUS: Readonly<Record<Status, InstanceState>> = {
+  UP: 'UP',
+  STARTING: 'STARTING',
+  UNKNOWN: 'STARTING',
+  DOWN: 'DOWN',
+  OUT_OF_SERVICE: 'DRAINING',
+};
+
+/** Parses a status in any case. `label` names the field in errors. */
+export function parseStatus(text: string, label: string): Status {
+  const status = STATUSES.find((name) => name === text.toUpperCase());
+  if (status !== undefined) return status;
+  throw invalidArgument(`"${label}" must be one of ${STATUSES.join(', ')}, not "${text}"`);
+}
+
+function getStatus(spec: StatusFields): Status {
+  const isUnknown = spec.state === 'STARTING' && getEurekaMetadata(spec).isStatusUnknown;
+  return isUnknown ? 'UNKNOWN' : STATUS_BY_STATE[spec.state];
+}
+
+/**
+ * Returns the Eureka status of an instance returned by `effectiveInstances`. It is UP only if the
+ * instance receives traffic.
+ */
+export function toEurekaStatus(instance: StatusFields & Pick<InstanceSpec, 'weight'>): Status {
+  const status = getStatus(instance);
+  return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
+}
+
+export function withStatus<Spec extends Pick<InstanceSpec, 'tags'>>(spec: Spec, status: Status) {
+  const isStatusUnknown = status === 'UNKNOWN' || undefined;
+  return { ...withEurekaMetadata(spec, { isStatusUnknown }), state: STATE_BY_STATUS[status] };
+}
+
+/**
+ * Applies the override of the existing registration, or else the one that the new registration
+ * names. An instance that reports that it is starting or has failed keeps that status.
+ */
+export function inheritOverride(
+  requested: InstanceSpec,
+  existing: InstanceSpec | undefined,
+): InstanceSpec {
+  const overriddenStatus =
+    (existing && getEurekaMetadata(existing).overriddenStatus) ??
+    getEurekaMetadata(requested).overriddenStatus;
+  if (overriddenStatus === undefined) return requested;
+  const spec = withEurekaMetadata(requested, { overriddenStatus });
+  const isRunning = ['UP', 'OUT_OF_SERVICE'].includes(getStatus(requested));
+  return isRunning ? withStatus(spec, overriddenStatus) : spec;
+}
+
+/**
+ * Sets the status and the override. Repeating the current status changes nothing, because some
+ * clients do so with every heartbeat. OUT_OF_SERVICE is the exception: it must outlast a new
+ * registration even if the instance had reported that status itself.
+ */
+export function setOverride(
+  spec: InstanceSpec,
+  status: Status,
+  dirtyAt: number | undefined,
+): InstanceSpec {
+  if (getStatus(spec) !== status) return changeStatus(spec, status, status, dirtyAt);
+  if (status !== 'OUT_OF_SERVICE') return spec;
+  return withEurekaMetadata(spec, { overriddenStatus: status });
+}
+
+/** Removes the override and sets the status. Changes nothing if there is no override. */
+export function removeOverride(
+  spec: InstanceSpec,
+  status: Status,
+  dirtyAt: number | undefined,
+): InstanceSpec {
+  if (getEurekaMetadata(spec).overriddenStatus === undefined) return spec;
+  return changeStatus(spec, status, undefined, dirtyAt);
+}
+
+function changeStatus(
+  spec: InstanceSpec,
+  status: Status,
+  overriddenStatus: Status | undefined,
+  clientDirtyAt = 0,
+): InstanceSpec {
+  const stored = getEurekaMetadata(spec).dirtyAt;
+  const dirtyAt = stored === undefined ? undefined : Math.max(stored, clientDirtyAt);
+  return withStatus(withEurekaMetadata(spec, { overriddenStatus, dirtyAt }), status);
+}

@@ -1,0 +1,84 @@
+/** Tests that `/apps/delta` reports removed instances, for clients that do not verify the hash. */
+import { expect, test } from 'vitest';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { DELETE } from '../../../src/model/node.js';
+import { services } from '../../../src/rpc/service-definitions.js';
+import { connect } from '../../support/client.js';
+import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
+
+async function fetchActions(eureka: EurekaApi, path = '/apps/delta'): Promise<string[]> {
+  const { instances } = await eureka.list(path);
+  return instances.map(({ actionType, app, instanceId }) => `${actionType} ${app}/${instanceId}`);
+}
+
+test('a delta lists a removed instance as DELETED and does not count it in the hash', async () => {
+  const { eureka, address } = await startEurekaMember();
+  await eureka.register();
+  await eureka.register({ instanceId: 'b' });
+  await eureka.register({}, 'DB');
+  await eureka.list('/apps');
+  await eureka.send('DELETE /apps/WEB/a');
+  await eureka.send('DELETE /apps/DB/a');
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b', 'DELETED WEB/a', 'DELETED DB/a']);
+  expect((await eureka.list('/apps/delta')).hash).toBe('UP_1_');
+  expect(await fetchActions(eureka, '/apps')).toEqual(['ADDED WEB/b']);
+  const xml = await (await fetch(`http://${address}/eureka/apps/delta`)).text();
+  expect(xml.match(/(?<=<actionType>)\w+/g)).toEqual(['ADDED', 'DELETED', 'DELETED']);
+});
+
+test('a delta does not list an instance as DELETED once it has registered again', async () => {
+  const { eureka } = await startEurekaMember();
+  await eureka.register();
+  await eureka.list('/apps');
+  await eureka.send('DELETE /apps/WEB/a');
+  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/a']);
+  await eureka.register();
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/a']);
+});
+
+test('a member that was never polled lists an expired instance as DELETED for three minutes', async () => {
+  const { eureka, harness } = await startEurekaMember();
+  await eureka.register({ leaseInfo: { durationInSecs: 20 } });
+  await harness.time.advance(190_000);
+  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/a']);
+  await harness.time.advance(20_000);
+  expect(await fetchActions(eureka)).toEqual([]);
+});
+
+test('a delta lists an instance as DELETED when a traffic split hides it', async () => {
+  const { eureka, client } = await startEurekaMember();
+  await eureka.register();
+  await eureka.register({ instanceId: 'b', metadata: { version: '2' } });
+  await eureka.list('/apps');
+  const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
+  await client.admin.setService('web', { fields });
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/a', 'DELETED WEB/b']);
+});
+
+test('a delta does not reveal a removed instance that an ACL hid', async () => {
+  const { eureka, harness } = await startEurekaMember();
+  await eureka.register();
+  await eureka.register({ instanceId: 'b' });
+  const acl = [{ scheme: 'world', id: 'anyone', permissions: DELETE }];
+  await harness.call(services.Tree.SetAcl, { path: '/services/web/a', acl });
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b']);
+  for (const id of ['a', 'b'])
+    await harness.call(services.Tree.Delete, { path: `/services/web/${id}` });
+  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/b']);
+});
+
+test('a delta lists removed instances only of the services that the client may read', async () => {
+  const { client, harness, address } = await startEurekaMember();
+  const token = await client.admin.access.createToken('admin', { roles: ['admin'] });
+  await using admin = connect(harness.address, { token });
+  const { access } = admin.admin;
+  await access.setRole('reader', ['read web']);
+  const reader = new EurekaApi(address, await access.createToken('reader', { roles: ['reader'] }));
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  const eureka = new EurekaApi(address, token);
+  for (const app of ['WEB', 'DB']) await eureka.register({}, app);
+  await eureka.list('/apps');
+  for (const app of ['WEB', 'DB']) await eureka.send(`DELETE /apps/${app}/a`);
+  expect(await fetchActions(eureka)).toEqual(['DELETED DB/a', 'DELETED WEB/a']);
+  expect(await fetchActions(reader)).toEqual(['DELETED WEB/a']);
+});

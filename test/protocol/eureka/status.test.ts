@@ -1,0 +1,97 @@
+/** Tests Eureka's status override, and concurrent requests for one instance. */
+import { expect, test } from 'vitest';
+import { startMembers } from '../../support/protocols/all-protocols.js';
+import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
+
+const TAKE_OUT = 'PUT /apps/WEB/a/status?value=OUT_OF_SERVICE';
+
+async function getStatuses(eureka: EurekaApi) {
+  const { status, overriddenStatus } = await eureka.getInstance();
+  return [status, overriddenStatus];
+}
+
+test('an override outlasts new registrations until it is deleted', async () => {
+  const { eureka, client } = await startEurekaMember();
+  await eureka.register();
+  await eureka.send(TAKE_OUT);
+  for (const fields of [{}, { metadata: { a: 'b' } }, { port: 81 }]) {
+    await eureka.register(fields);
+    expect(await getStatuses(eureka)).toEqual(['OUT_OF_SERVICE', 'OUT_OF_SERVICE']);
+  }
+  expect((await client.instances('web')).instances).toMatchObject([{ state: 'DRAINING' }]);
+  expect(await eureka.getStatusCode('DELETE /apps/WEB/a/status?value=UP')).toBe(200);
+  await eureka.register();
+  expect(await getStatuses(eureka)).toEqual(['UP', 'UNKNOWN']);
+});
+
+test('an instance with an override can report STARTING, and is overridden again once it is UP', async () => {
+  const { eureka } = await startEurekaMember();
+  await eureka.register({ status: 'OUT_OF_SERVICE' });
+  await eureka.send(TAKE_OUT);
+  await eureka.register({ status: 'STARTING' });
+  expect(await getStatuses(eureka)).toEqual(['STARTING', 'OUT_OF_SERVICE']);
+  await eureka.register({ status: 'UP' });
+  expect(await getStatuses(eureka)).toEqual(['OUT_OF_SERVICE', 'OUT_OF_SERVICE']);
+});
+
+test('an override ends when the instance deregisters', async () => {
+  const { eureka } = await startEurekaMember();
+  await eureka.register();
+  await eureka.send(TAKE_OUT);
+  await eureka.send('DELETE /apps/WEB/a');
+  await eureka.register();
+  expect(await getStatuses(eureka)).toEqual(['UP', 'UNKNOWN']);
+});
+
+test('deleting an override without a value makes the client register again', async () => {
+  const { eureka } = await startEurekaMember();
+  await eureka.register();
+  await eureka.send(TAKE_OUT);
+  await eureka.send('DELETE /apps/WEB/a/status');
+  expect(await getStatuses(eureka)).toEqual(['UNKNOWN', 'UNKNOWN']);
+  expect(await eureka.send('PUT /apps/WEB/a')).toEqual({ status: 404, text: '' });
+  await eureka.register();
+  expect(await eureka.getStatusCode('PUT /apps/WEB/a')).toBe(200);
+});
+
+test("deleting an override does not undo an operator's drain", async () => {
+  const { eureka, client } = await startEurekaMember();
+  await eureka.register();
+  await client.admin.drain('web', 'a', { reason: 'deploy' });
+  await eureka.send(TAKE_OUT);
+  expect(await eureka.getStatusCode('DELETE /apps/WEB/a/status?value=UP')).toBe(200);
+  expect(await getStatuses(eureka)).toEqual(['OUT_OF_SERVICE', 'UNKNOWN']);
+  await client.admin.undrain('web', 'a');
+  expect(await getStatuses(eureka)).toEqual(['UP', 'UNKNOWN']);
+});
+
+test('concurrent requests for one instance all succeed on one member', async () => {
+  const { eureka } = await startEurekaMember();
+  await eureka.register();
+  const rounds = Array.from({ length: 10 }, (_, i) =>
+    Promise.all([
+      eureka.getStatusCode('PUT /apps/WEB/a'),
+      eureka.getStatusCode(`PUT /apps/WEB/a/status?value=${i % 2 === 0 ? 'DOWN' : 'UP'}`),
+      eureka.post({ metadata: { round: i } }).then(({ status }) => status),
+    ]),
+  );
+  expect(await Promise.all(rounds)).toEqual(rounds.map(() => [200, 200, 204]));
+});
+
+test('concurrent requests for one instance all succeed on three members, and keep the override', async () => {
+  const { listeners } = await startMembers(3);
+  const members = listeners.map(({ eureka }) => new EurekaApi(eureka));
+  await members[0]!.register();
+  const rounds = members.map((eureka, i) =>
+    Promise.all([
+      eureka.getStatusCode('PUT /apps/WEB/a'),
+      eureka.post({ metadata: { member: i } }).then(({ status }) => status),
+      eureka.getStatusCode(TAKE_OUT),
+      eureka.getStatusCode('PUT /apps/WEB/a'),
+    ]),
+  );
+  expect(await Promise.all(rounds)).toEqual(rounds.map(() => [200, 204, 200, 200]));
+  // A heartbeat is linearizable, so the member has applied every write afterwards.
+  await members[0]!.send('PUT /apps/WEB/a');
+  expect(await getStatuses(members[0]!)).toEqual(['OUT_OF_SERVICE', 'OUT_OF_SERVICE']);
+});

@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { QUEUED_REQUESTS_MAX, RequestQueue } from '../../../src/api/request-queue.js';
+
+/** Returns a queue in which a request with the key "a" runs until `fail` is called. */
+function setUp() {
+  const clock = { ms: 0, nowMs: () => clock.ms };
+  const queue = new RequestQueue(clock);
+  let fail = () => {};
+  const blocked = new Promise<void>((_, reject) => {
+    fail = () => reject(new Error('failed'));
+  });
+  queue.run('a', 1_000, () => blocked).catch(() => undefined);
+  const run = (key: string, timeoutMs = 1_000) => queue.run(key, timeoutMs, async (ms) => ms);
+  return { clock, fail, run };
+}
+
+test('a request waits only for those with its key, and the wait counts against its timeout', async () => {
+  const { clock, fail, run } = setUp();
+  const [timedOut, next] = [run('a', 300), run('a')];
+  expect(await run('b')).toBe(1_000);
+  clock.ms = 300;
+  fail();
+  await expect(timedOut).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  expect(await next).toBe(700);
+});
+
+test('a full queue rejects requests until it has drained', async () => {
+  const { fail, run } = setUp();
+  const waiting = Array.from({ length: QUEUED_REQUESTS_MAX - 1 }, () => run('a'));
+  await expect(run('a')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  fail();
+  await Promise.all(waiting);
+  expect(await run('a')).toBe(1_000);
+});
