@@ -52,7 +52,7 @@ export function parseRegistration(app: string, body: EurekaBody) {
     ttlMs: Math.min(leaseMs, SESSION_TIMEOUT_MS_MAX),
   };
   const fields: EurekaMetadata = {
-    ...Object.fromEntries(OPAQUE_FIELDS.map((name) => [name, readString(body, name) || undefined])),
+    ...parseOpaqueFields(body),
     ...ports,
     ...dataCenter,
     ...lease,
@@ -76,6 +76,14 @@ function chooseAddress(hostName: string, ipAddr: string): string {
   const isRoutable =
     parseIp(ipAddr) !== undefined && !isLoopback(ipAddr) && validateAddress(ipAddr) === undefined;
   return isRoutable ? ipAddr : hostName || ipAddr;
+}
+
+function parseOpaqueFields(body: EurekaBody): EurekaMetadata {
+  const fields: EurekaMetadata = Object.fromEntries(
+    OPAQUE_FIELDS.map((name) => [name, readString(body, name) || undefined]),
+  );
+  // Java clients send the `sid` "na" if they have none.
+  return fields.sid === 'na' ? { ...fields, sid: undefined } : fields;
 }
 
 /** The catalog gets the secure port only if it alone is enabled. */
