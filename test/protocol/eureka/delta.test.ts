@@ -1,8 +1,7 @@
 /** Tests that `/apps/delta` reports removed instances, for clients that do not verify the hash. */
 import { expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { DELETE } from '../../../src/model/node.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { READ } from '../../../src/model/node.js';
 import { connect } from '../../support/client.js';
 import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
 
@@ -55,19 +54,7 @@ test('a delta lists an instance as DELETED when a traffic split hides it', async
   expect(await fetchActions(eureka)).toEqual(['ADDED WEB/a', 'DELETED WEB/b']);
 });
 
-test('a delta does not reveal a removed instance that an ACL hid', async () => {
-  const { eureka, harness } = await startEurekaMember();
-  await eureka.register();
-  await eureka.register({ instanceId: 'b' });
-  const acl = [{ scheme: 'world', id: 'anyone', permissions: DELETE }];
-  await harness.call(services.Tree.SetAcl, { path: '/services/web/a', acl });
-  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b']);
-  for (const id of ['a', 'b'])
-    await harness.call(services.Tree.Delete, { path: `/services/web/${id}` });
-  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/b']);
-});
-
-test('a delta lists removed instances only of the services that the client may read', async () => {
+test('a delta lists only the removed instances that the client was allowed to read', async () => {
   const { client, harness, address } = await startEurekaMember();
   const token = await client.admin.access.createToken('admin', { roles: ['admin'] });
   await using admin = connect(harness.address, { token });
@@ -77,8 +64,12 @@ test('a delta lists removed instances only of the services that the client may r
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   const eureka = new EurekaApi(address, token);
   for (const app of ['WEB', 'DB']) await eureka.register({}, app);
-  await eureka.list('/apps');
+  const acl = [{ scheme: 'digest', id: 'ann:x', permissions: READ }];
+  const hidden = JSON.stringify({ address: '10.0.0.2', port: 80 });
+  await admin.create('/services/web/hidden', hidden, { acl });
+  expect(await fetchActions(eureka)).toContain('ADDED WEB/hidden');
+  await admin.delete('/services/web/hidden');
   for (const app of ['WEB', 'DB']) await eureka.send(`DELETE /apps/${app}/a`);
-  expect(await fetchActions(eureka)).toEqual(['DELETED DB/a', 'DELETED WEB/a']);
+  expect((await fetchActions(eureka)).sort()).toEqual(['DELETED DB/a', 'DELETED WEB/a']);
   expect(await fetchActions(reader)).toEqual(['DELETED WEB/a']);
 });
