@@ -110,7 +110,8 @@ export function countBelow(
 ): number | 'tooLarge' | undefined {
   const subtreeRoot = state.nodes.get(path);
   if (subtreeRoot === undefined) return undefined;
-  const isUnrestricted = state.access.size === 0 || state.rbac.isAdmin(principal.identities, path);
+  const isUnrestricted =
+    state.access.size === 0 || state.rbac.bypassesReadAcls(principal.identities, path);
   if (isUnrestricted && subtreeRoot.parent === undefined) return state.nodes.countIn(path) - 1;
   const count = isUnrestricted
     ? countSubtree(subtreeRoot, state.quotas)
@@ -127,7 +128,9 @@ function getRestrictedPrincipal(
   path: string,
   { rbac }: TreeState,
 ): AclPrincipal | undefined {
-  return identities === undefined || rbac.isAdmin(identities, path) ? undefined : { identities };
+  return identities === undefined || rbac.bypassesReadAcls(identities, path)
+    ? undefined
+    : { identities };
 }
 
 export interface ServicesRequest {

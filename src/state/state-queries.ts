@@ -551,7 +551,8 @@ export class TreeView {
     const list = this.state.access.get(aclId);
     if (list === undefined) return false;
     return (
-      isAllowedByAcl(list, permission, identities) || this.state.rbac.isAdmin(identities, path)
+      isAllowedByAcl(list, permission, identities) ||
+      this.#bypassesAcl(path, identities, permission)
     );
   }
 
@@ -578,8 +579,15 @@ export class TreeView {
   isAllowedByNodeAcl(path: string, identities: readonly string[], permission = READ): boolean {
     return (
       this.isAllowedByAclOnly(path, identities, permission) ||
-      this.state.rbac.isAdmin(identities, path)
+      this.#bypassesAcl(path, identities, permission)
     );
+  }
+
+  #bypassesAcl(path: string, identities: readonly string[], permission: number): boolean {
+    const { rbac } = this.state;
+    return permission === READ
+      ? rbac.bypassesReadAcls(identities, path)
+      : rbac.isAdmin(identities, path);
   }
 
   /** Returns whether the node's ACL grants the permission, without the exception for admins. */

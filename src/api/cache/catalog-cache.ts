@@ -202,7 +202,13 @@ export class CatalogCache implements CatalogReader<Principal> {
     const denial = access.checkNamespaceAccess(reader.identities, root);
     if (denial !== undefined) throw createDeniedError(denial);
     const services = this.#filterReadable(catalog.services, this.#normalizePrincipal(reader), root);
-    if (services.size === 0 && catalog.services.size > 0)
+    const mayRead = (name: string) =>
+      access.allows(reader.identities, 'read', qualifyPath(root, servicePath(name)));
+    if (
+      services.size === 0 &&
+      catalog.services.size > 0 &&
+      ![...catalog.services.keys()].some(mayRead)
+    )
       throw createDeniedError('this client may not read any of the services');
     return { ...catalog, services };
   }

@@ -15,6 +15,7 @@ import {
   type AuthorizationResult,
   formatActor,
   type IssuerRule,
+  LOCAL_MEMBER_IDENTITY,
   type NamedRule,
   type Rule,
   type RuleKind,
@@ -315,6 +316,16 @@ export class RbacPolicy {
    */
   isAdmin(identities: readonly string[], path: string): boolean {
     return this.#size > 0 && this.isAllowed(identities, 'admin', extractNamespaceRoot(path));
+  }
+
+  /**
+   * Returns whether reads bypass node ACLs. The member's own reads do so even without access rules,
+   * because its caches must see every change, and are filtered for each client. A client whose
+   * identities merely include the member's does not qualify.
+   */
+  bypassesReadAcls(identities: readonly string[], path: string): boolean {
+    const isLocalMember = identities.length === 1 && identities[0] === LOCAL_MEMBER_IDENTITY;
+    return isLocalMember || this.isAdmin(identities, path);
   }
 
   /**
