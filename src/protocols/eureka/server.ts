@@ -67,7 +67,14 @@ async function getApplications(request: CompatRequest, deps: CompatDeps): Promis
 }
 
 async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const catalog = await pollCatalog(request, deps);
+  const catalog = await pollCatalog(request, deps).catch(async (error: unknown) => {
+    // A client is denied the list once the last instance that it may read is gone. It must still
+    // learn of that deletion, or it would keep calling the instance.
+    if (!isRollcallError(error, 'DENIED')) throw error;
+    const fullCatalog = await getTombstones(deps).refresh();
+    if (getTombstones(deps).list(request.identities).instances.length === 0) throw error;
+    return { ...fullCatalog, services: new Map() };
+  });
   const deletions = getTombstones(deps).list(request.identities);
   const format = negotiateFormat(request);
   return createResponse(format, await encodeDelta(catalog, deletions, format, deps.time));

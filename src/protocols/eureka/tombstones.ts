@@ -43,8 +43,11 @@ class Tombstones {
     return this.#deps.time.every(REFRESH_INTERVAL_MS, () => void this.refresh().catch(() => {}));
   }
 
-  /** Records the instances that were removed since the last call, and drops old tombstones. */
-  async refresh(): Promise<void> {
+  /**
+   * Records the instances that were removed since the last call, and drops old tombstones. Returns
+   * the unfiltered catalog.
+   */
+  async refresh(): Promise<CatalogState> {
     const { catalogCache, time } = this.#deps;
     const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     const previous = this.#catalog;
@@ -61,6 +64,7 @@ class Tombstones {
       this.#tombstones.delete(key);
       this.#version++;
     }
+    return catalog;
   }
 
   /** Returns the removed instances of the services that the client may read. */

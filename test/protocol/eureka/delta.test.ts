@@ -73,3 +73,24 @@ test('a delta lists only the removed instances that the client was allowed to re
   expect((await fetchActions(eureka)).sort()).toEqual(['DELETED DB/a', 'DELETED WEB/a']);
   expect(await fetchActions(reader)).toEqual(['DELETED WEB/a']);
 });
+
+test('a delta lists the last instance that the client may read as DELETED', async () => {
+  const { client, harness, address } = await startEurekaMember();
+  const token = await client.admin.access.createToken('admin', { roles: ['admin'] });
+  await using admin = connect(harness.address, { token });
+  const { access } = admin.admin;
+  await access.setRole('reader', ['read web']);
+  const reader = new EurekaApi(address, await access.createToken('reader', { roles: ['reader'] }));
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  const eureka = new EurekaApi(address, token);
+  await eureka.register({}, 'DB');
+  expect(await reader.getStatusCode('GET /apps/delta')).toBe(403);
+  await eureka.register();
+  expect(await fetchActions(reader)).toEqual(['ADDED WEB/a']);
+  expect(await fetchActions(reader, '/vips/db')).toEqual([]);
+  expect(await reader.getStatusCode('GET /instances/a')).toBe(200);
+  await eureka.send('DELETE /apps/WEB/a');
+  expect(await reader.getStatusCode('GET /apps/delta')).toBe(200);
+  expect(await fetchActions(reader)).toEqual(['DELETED WEB/a']);
+  expect(await reader.getStatusCode('GET /instances/a')).toBe(403);
+});
