@@ -5,7 +5,7 @@
 import type { Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
 
-/** Maximum number of requests with one key, including the one that is running. */
+/** Maximum number of requests with one key, including the running one and expired ones. */
 export const QUEUED_REQUESTS_MAX = 1_000;
 
 interface Queue {
@@ -15,10 +15,10 @@ interface Queue {
 }
 
 export class RequestQueue {
-  readonly #time: Pick<Time, 'nowMs'>;
+  readonly #time: Pick<Time, 'nowMs' | 'after'>;
   readonly #queues = new Map<string, Queue>();
 
-  constructor(time: Pick<Time, 'nowMs'>) {
+  constructor(time: Pick<Time, 'nowMs' | 'after'>) {
     this.#time = time;
   }
 
@@ -34,22 +34,29 @@ export class RequestQueue {
     const queue = this.#queues.get(key) ?? { length: 0, tail: Promise.resolve() };
     if (queue.length >= QUEUED_REQUESTS_MAX) throw createBusyError();
     const deadlineMs = this.#time.nowMs() + timeoutMs;
-    const result =
-      queue.length === 0
-        ? request(timeoutMs)
-        : queue.tail.then(() => {
-            const remainingMs = Math.ceil(deadlineMs - this.#time.nowMs());
-            if (remainingMs <= 0) throw createBusyError();
-            return request(remainingMs);
-          });
-    queue.length++;
-    queue.tail = result.catch(() => undefined);
-    this.#queues.set(key, queue);
-    try {
-      return await result;
-    } finally {
-      if (--queue.length === 0) this.#queues.delete(key);
-    }
+    return new Promise((resolve, reject) => {
+      let isExpired = false;
+      const runAfterWait = async (previous: Promise<unknown>) => {
+        // An earlier request may have a longer timeout than this one.
+        const cancel = this.#time.after(timeoutMs, () => {
+          isExpired = true;
+          reject(createBusyError());
+        });
+        await previous;
+        cancel();
+        const remainingMs = Math.ceil(deadlineMs - this.#time.nowMs());
+        if (isExpired || remainingMs <= 0) throw createBusyError();
+        return request(remainingMs);
+      };
+      const result = queue.length === 0 ? request(timeoutMs) : runAfterWait(queue.tail);
+      queue.length++;
+      queue.tail = result
+        .finally(() => {
+          if (--queue.length === 0) this.#queues.delete(key);
+        })
+        .then(resolve, reject);
+      this.#queues.set(key, queue);
+    });
   }
 }
 

@@ -118,7 +118,7 @@ interface TtlContext extends CallContext {
 
 export class TtlRegistrations {
   readonly #context: TtlContext;
-  /** In-flight registration requests on this member, by session name. */
+  /** The latest in-flight registration request on this member, by session name. */
   readonly #inFlight = new Map<string, InFlightRequest>();
   readonly #queue: RequestQueue;
 
@@ -261,8 +261,8 @@ export class TtlRegistrations {
   }
 
   /**
-   * Deduplicates concurrent requests for one session (single flight): an identical request shares
-   * the result, and a different one waits its turn.
+   * Deduplicates concurrent requests for one session (single flight): a request that is identical to
+   * the latest one shares its result. A different one is run, and waits its turn in the queue.
    */
   async #singleFlight(
     config: TtlConfig,
@@ -271,20 +271,14 @@ export class TtlRegistrations {
     const sessionName = Buffer.from(config.secretHash).toString('base64');
     const { registeredAt: _, ...spec } = config.spec;
     const fingerprint = JSON.stringify([spec, config.takeover, config.ttlMs]);
-    for (
-      let inFlightRequest = this.#inFlight.get(sessionName);
-      inFlightRequest !== undefined;
-      inFlightRequest = this.#inFlight.get(sessionName)
-    ) {
-      if (inFlightRequest.fingerprint === fingerprint) return inFlightRequest.result;
-      await inFlightRequest.result.catch(() => undefined);
-    }
+    const latest = this.#inFlight.get(sessionName);
+    if (latest?.fingerprint === fingerprint) return latest.result;
     const result = run();
     this.#inFlight.set(sessionName, { fingerprint, result });
     try {
       return await result;
     } finally {
-      this.#inFlight.delete(sessionName);
+      if (this.#inFlight.get(sessionName)?.result === result) this.#inFlight.delete(sessionName);
     }
   }
 

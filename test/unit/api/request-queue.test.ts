@@ -3,7 +3,12 @@ import { QUEUED_REQUESTS_MAX, RequestQueue } from '../../../src/api/request-queu
 
 /** Returns a queue in which a request with the key "a" runs until `fail` is called. */
 function setUp() {
-  const clock = { ms: 0, nowMs: () => clock.ms };
+  const timers = new Set<() => void>();
+  const after = (_: number, callback: () => void) => {
+    timers.add(callback);
+    return () => void timers.delete(callback);
+  };
+  const clock = { ms: 0, nowMs: () => clock.ms, after };
   const queue = new RequestQueue(clock);
   let fail = () => {};
   const blocked = new Promise<void>((_, reject) => {
@@ -11,7 +16,7 @@ function setUp() {
   });
   queue.run('a', 1_000, () => blocked).catch(() => undefined);
   const run = (key: string, timeoutMs = 1_000) => queue.run(key, timeoutMs, async (ms) => ms);
-  return { clock, fail, run };
+  return { clock, timers, fail, run };
 }
 
 test('a request waits only for those with its key, and the wait counts against its timeout', async () => {
@@ -31,4 +36,16 @@ test('a full queue rejects requests until it has drained', async () => {
   fail();
   await Promise.all(waiting);
   expect(await run('a')).toBe(1_000);
+});
+
+test('a waiting request is rejected at its timeout while an earlier one is still running', async () => {
+  const { timers, fail, run } = setUp();
+  const timedOut = run('a', 300);
+  expect(timers.size).toBe(1);
+  for (const expire of timers) expire();
+  await expect(timedOut).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  const next = run('a');
+  fail();
+  expect(await next).toBe(1_000);
+  expect(timers.size).toBe(0);
 });
