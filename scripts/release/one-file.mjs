@@ -238,7 +238,7 @@ export async function buildSingleExecutable(outDir, version, node = process.exec
     const names = [...listFiles('dist/ui'), ...listFiles('proto/rollcall/v1')];
     const program = join(workDir, PROGRAM);
     await bundle(ENTRY, program, names);
-    await bundle(join(CLI_DIR, 'bench', THREAD), join(workDir, THREAD), names);
+    await bundle(join(CLI_DIR, 'commands', 'bench', THREAD), join(workDir, THREAD), names);
     const unappliedPatches = Object.keys(MODULE_PATCHES).filter(
       (pathSuffix) => !appliedPatches.has(pathSuffix),
     );
