@@ -56,6 +56,7 @@ export class LocalClient implements CallSink {
   readonly #pending = new Map<number, PendingRequest>();
   readonly #touches = new Map<number, PendingRequest>();
   readonly #cancelTimeout: Cancel;
+  #observer: ((delivery: Delivery) => void) | undefined;
   #lastId = 0;
   #failure: RollcallError | undefined;
   /**
@@ -123,6 +124,14 @@ export class LocalClient implements CallSink {
     await this.#submit({ type: 'touch', number: heartbeatNumber }, heartbeatNumber, this.#touches);
   }
 
+  /**
+   * Passes every delivery to `observer`, for a caller that starts watches. Watches outlive the
+   * deadline, until the client is closed.
+   */
+  observe(observer: (delivery: Delivery) => void): void {
+    this.#observer = observer;
+  }
+
   close(): void {
     this.#cancelTimeout();
     this.#attachment.close('local');
@@ -161,6 +170,7 @@ export class LocalClient implements CallSink {
   }
 
   #handleDelivery(delivery: Delivery): void {
+    this.#observer?.(delivery);
     switch (delivery.type) {
       case 'touched':
         return this.#settle(this.#touches, delivery.number, delivery);

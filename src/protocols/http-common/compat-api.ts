@@ -5,6 +5,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
+import type { LocalClient } from '../../api/local-client.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { Operation } from '../../api/operation.js';
 import type { TtlRegistrations } from '../../api/ttl-registration.js';
@@ -18,6 +19,8 @@ import type { Service } from '../../server/member-api.js';
 export interface CompatRequest {
   /** The decoded path parameters, one for each `:name` in the route. */
   readonly pathParams: Readonly<Record<string, string>>;
+  /** The path as the client sent it, neither decoded nor normalized. */
+  readonly rawPath: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
   readonly identities: readonly string[];
@@ -25,6 +28,8 @@ export interface CompatRequest {
   readonly address: string;
   /** Reads the request body. Rejects with TOO_LARGE if it exceeds the limit. */
   text(): Promise<string>;
+  /** Like `text`, for a binary body with its own limit. */
+  bytes(bytesMax: number): Promise<Buffer>;
   /**
    * Runs `task` as a long poll that waits for changes. `signal` aborts when the client disconnects
    * or the listener closes.
@@ -55,6 +60,11 @@ export interface CompatDeps {
     message: Message,
     principal: Principal,
   ): Promise<Outgoing<Response>>;
+  /** Runs `action` with a local client of the principal, and closes the client afterwards. */
+  withClient<Result>(
+    principal: Principal,
+    action: (client: LocalClient) => Promise<Result>,
+  ): Promise<Result>;
 }
 
 export interface CompatRoute {

@@ -166,15 +166,16 @@ class CompatDispatcher {
       ...callContext,
       namespace: context.settings?.namespace,
     });
+    const withClient: CompatDeps['withClient'] = (principal, action) =>
+      withLocalClient(callContext, { principal, timeoutMs: 0 }, action);
     this.deps = {
       service,
       time,
       catalogCache: new CatalogCache(callContext),
       ttlRegistrations,
       run: (operation, message, principal) =>
-        withLocalClient(callContext, { principal, timeoutMs: 0 }, (localClient) =>
-          localClient.run(operation, message),
-        ),
+        withClient(principal, (localClient) => localClient.run(operation, message)),
+      withClient,
     };
     this.#responseScheduler = new ResponseScheduler(env, service.connections.sendBufferBudget);
     for (const route of api.routes) this.app.on(route.verb, route.path, this.#createHandler(route));
@@ -237,19 +238,23 @@ class CompatDispatcher {
     const { identities, address } = await this.#identify(incoming, query);
     const hostError = this.#hostCheck.validate(incoming, identities);
     if (hostError !== undefined) throw hostError;
+    const bytes = async (bytesMax: number) => {
+      const body = await readBody(incoming, this.#bodyBudget, bytesMax);
+      // Authenticate again, because a client can delay its body until its token has expired or been
+      // rotated.
+      await this.#identify(incoming, query);
+      return body;
+    };
     return {
       pathParams: c.req.param(),
+      // A request through a proxy may have an absolute URL.
+      rawPath: incoming.url!.replace(/^https?:\/\/[^/]*|\?.*/gs, ''),
       query,
       headers,
       identities,
       address,
-      text: async () => {
-        const body = await readBody(incoming, this.#bodyBudget, HTTP_BODY_BYTES_MAX);
-        // Authenticate again, because a client can delay its body until its token has expired or
-        // been rotated.
-        await this.#identify(incoming, query);
-        return body.toString('utf8');
-      },
+      text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
+      bytes,
       longPoll: async (task) => {
         onWait();
         const release = this.#waiters.acquire(incoming.socket, identities);
