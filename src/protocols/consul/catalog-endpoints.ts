@@ -11,6 +11,7 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../http-common/compat-api.js';
+import { withConsistency } from './consistency.js';
 import { DATACENTER } from './json-entries.js';
 import {
   checksBody,
@@ -24,7 +25,7 @@ import { parseFilter, parseWaitOptions, toPrincipal } from './query-options.js';
 /** Consul's server RPC port. Clients only display it and never connect to it. */
 const SERVER_PORT = 8300;
 
-const JSON_TYPE = { 'content-type': 'application/json' };
+export const JSON_TYPE = { 'content-type': 'application/json' };
 
 export function jsonResponse(value: unknown): CompatResponse {
   return { headers: JSON_TYPE, body: `${JSON.stringify(value)}\n` };
@@ -34,13 +35,7 @@ function indexedResponse(
   body: Buffer,
   { lastChangeRevision }: { readonly lastChangeRevision: number },
 ): CompatResponse {
-  const headers = {
-    ...JSON_TYPE,
-    'x-consul-index': String(lastChangeRevision),
-    'x-consul-knownleader': 'true',
-    'x-consul-lastcontact': '0',
-  };
-  return { headers, body };
+  return { headers: { ...JSON_TYPE, 'x-consul-index': String(lastChangeRevision) }, body };
 }
 
 async function readService(
@@ -115,11 +110,19 @@ function getAgentSelf(_: CompatRequest, { service }: CompatDeps): CompatResponse
 
 export const CATALOG_ROUTES: readonly CompatRoute[] = [
   { verb: 'GET', path: '/v1/agent/self', handle: getAgentSelf },
-  { verb: 'GET', path: '/v1/catalog/nodes', handle: listNodes },
-  { verb: 'GET', path: '/v1/catalog/service/:name', handle: createInstancesHandler('catalog') },
-  { verb: 'GET', path: '/v1/catalog/services', handle: listServices },
-  { verb: 'GET', path: '/v1/health/service/:name', handle: createInstancesHandler('health') },
-  { verb: 'GET', path: '/v1/health/state/:state', handle: listChecks },
+  { verb: 'GET', path: '/v1/catalog/nodes', handle: withConsistency(listNodes) },
+  {
+    verb: 'GET',
+    path: '/v1/catalog/service/:name',
+    handle: withConsistency(createInstancesHandler('catalog')),
+  },
+  { verb: 'GET', path: '/v1/catalog/services', handle: withConsistency(listServices) },
+  {
+    verb: 'GET',
+    path: '/v1/health/service/:name',
+    handle: withConsistency(createInstancesHandler('health')),
+  },
+  { verb: 'GET', path: '/v1/health/state/:state', handle: withConsistency(listChecks) },
   // The datacenter list and leader status endpoints are public, because Consul requires no token
   // for them and clients send none.
   {

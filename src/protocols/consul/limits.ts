@@ -28,3 +28,23 @@ export const CONSUL_PROBES_MAX = 4;
  * to take over when the checking member dies, even during a rolling restart.
  */
 export const CONSUL_CHECKED_TTL_MS_MIN = 60_000;
+/** Maximum size of a value or a transaction in Consul's KV API. It is Consul's default. */
+export const CONSUL_KV_BODY_BYTES_MAX = 512 * 1024;
+/** Maximum number of operations in a Consul transaction, as in Consul. */
+export const CONSUL_TXN_OPERATIONS_MAX = 64;
+/**
+ * Maximum number of segments in a Consul key. Each is a node, and the paths of all of them must fit
+ * into one transaction.
+ */
+export const CONSUL_KEY_SEGMENTS_MAX = 64;
+/** Maximum size of the keys and values that one Consul request reads. The API has no pages. */
+export const CONSUL_KV_READ_BYTES_MAX = 16 * 1024 * 1024;
+/** The size that each node adds to a Consul KV read, besides its path and value. */
+export const CONSUL_KV_NODE_OVERHEAD_BYTES = 64;
+/**
+ * Maximum size of the nodes in one batch of a recursive Consul delete: about 6,000 typical keys.
+ * With a guard for each, they stay within TRANSACTION_OPERATIONS_MAX and REQUEST_BYTES_MAX.
+ */
+export const CONSUL_KV_DELETE_BYTES_MAX = 600 * 1024;
+/** Maximum number of attempts of a Consul KV write that conflicts with other writes. */
+export const CONSUL_KV_ATTEMPTS_MAX = 32;

@@ -107,7 +107,7 @@ export function nodesBody({ services }: Catalog, time: Clock): Promise<Buffer> {
   });
 }
 
-function* jsonArray<Item>(items: readonly Item[], serialize: (item: Item) => string) {
+export function* jsonArray<Item>(items: readonly Item[], serialize: (item: Item) => string) {
   yield '[';
   yield* joinLazily(items, serialize, ',');
   yield ']\n';

@@ -22,10 +22,10 @@ import {
   toCatalogTags,
 } from './metadata.js';
 
-type JsonFields = ReadonlyMap<string, unknown>;
+export type JsonFields = ReadonlyMap<string, unknown>;
 
 /** Returns the fields of a JSON object, keyed by lowercase name. */
-function toJsonFields(value: unknown, description: string): JsonFields {
+export function toJsonFields(value: unknown, description: string): JsonFields {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw invalidArgument(`${description} must be a JSON object`);
   return new Map(

@@ -3,7 +3,7 @@
  * use the Rollcall catalog without changes.
  */
 
-import { type ErrorCode, RollcallError } from '../../model/errors.js';
+import type { ErrorCode } from '../../model/errors.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type CompatApi, type CompatRoute, createErrorMapper } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
@@ -11,7 +11,9 @@ import { agentRoutes } from './agent-endpoints.js';
 import { CATALOG_ROUTES } from './catalog-endpoints.js';
 import { CheckAllowlist } from './check-allowlist.js';
 import { ConsulHealthChecker } from './health-checker.js';
+import { KV_ROUTES } from './kv/routes.js';
 import { toPrincipal } from './query-options.js';
+import { createSessionsError } from './unsupported.js';
 
 /**
  * HTTP status for each error code; all other codes map to 500. On any of these errors a Consul
@@ -28,27 +30,18 @@ const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
   ID_IN_USE: 409,
 };
 
-/**
- * Consul endpoints that Rollcall does not implement. The error points the client to an alternative.
- */
-const UNSUPPORTED_ROUTES: readonly CompatRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap(
-  (path) =>
-    (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
-      verb,
-      path,
-      handle: () => {
-        throw new RollcallError(
-          'UNIMPLEMENTED',
-          "the Consul API of Rollcall supports services, but not the KV store or sessions: for values and locks use ZooKeeper's protocol " +
-            '(--zookeeper), the SDK, or /api/v1/nodes on the HTTP port (docs/reference/http.md)',
-        );
-      },
-    })),
-);
+/** Sessions are not implemented. The error points the client to an alternative. */
+const SESSION_ROUTES: readonly CompatRoute[] = (['GET', 'PUT'] as const).map((verb) => ({
+  verb,
+  path: '/v1/session/*',
+  handle: () => {
+    throw createSessionsError('/v1/session');
+  },
+}));
 
 const consulApi = (allowlist: CheckAllowlist): CompatApi => ({
   name: 'consul',
-  routes: [...agentRoutes(allowlist), ...CATALOG_ROUTES, ...UNSUPPORTED_ROUTES],
+  routes: [...agentRoutes(allowlist), ...CATALOG_ROUTES, ...KV_ROUTES, ...SESSION_ROUTES],
   getAuthorization: ({ headers, query }) => {
     // Clients without a token send an empty one.
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';

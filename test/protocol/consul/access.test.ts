@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { agentRoutes } from '../../../src/protocols/consul/agent-endpoints.js';
 import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog-endpoints.js';
 import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
+import { KV_ROUTES } from '../../../src/protocols/consul/kv/routes.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { connect } from '../../support/client.js';
@@ -15,6 +16,7 @@ import { sendRaw } from '../../support/protocols/http/raw-request.js';
 const ROUTES = [
   ...agentRoutes(new CheckAllowlist(undefined)),
   ...CATALOG_ROUTES,
+  ...KV_ROUTES,
   ...EUREKA_API.routes,
 ];
 const PUBLIC_PATHS = ['/v1/catalog/datacenters', '/v1/status/leader'];

@@ -1,0 +1,65 @@
+/** Consul's consistency modes, and the response headers that say how current a result is. */
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
+import { invalidArgument } from '../../model/errors.js';
+import { NO_INDEX } from '../../model/id-types.js';
+import { ROOT } from '../../model/path.js';
+import type { Service } from '../../server/member-api.js';
+import type { CompatDeps, CompatRoute } from '../http-common/compat-api.js';
+
+function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {
+  if (query.has('stale') && query.has('consistent'))
+    throw invalidArgument('Cannot specify ?stale with ?consistent, conflicting semantics.');
+  if (query.has('consistent')) return 'consistent';
+  return query.has('stale') ? 'stale' : 'default';
+}
+
+/**
+ * Whether a KV read may skip the leader. A member that has had no leader since it started may lack
+ * any number of keys, so it never does.
+ */
+export function allowsStaleRead(query: URLSearchParams, service: Service): boolean {
+  if (parseConsistency(query) !== 'stale') return false;
+  const { confirmationAgeMs, uptimeMs } = service.status();
+  return confirmationAgeMs <= uptimeMs;
+}
+
+export interface LeaderContact {
+  readonly isKnown: boolean;
+  /** The time since a leader with a quorum last confirmed this member. 0 on such a leader. */
+  readonly ageMs: number;
+}
+
+export function getLeaderContact(service: Service): LeaderContact {
+  const { hasQuorum, leader, self, confirmationAgeMs, uptimeMs } = service.status();
+  const isKnown = hasQuorum && leader !== undefined;
+  if (isKnown && leader === self.name) return { isKnown, ageMs: 0 };
+  return { isKnown, ageMs: Math.round(Math.min(confirmationAgeMs, uptimeMs)) };
+}
+
+export function toLeaderHeaders({ isKnown, ageMs }: LeaderContact): Record<string, string> {
+  return { 'x-consul-knownleader': String(isKnown), 'x-consul-lastcontact': String(ageMs) };
+}
+
+/**
+ * Wraps a handler that reads from the catalog cache, which needs no leader. It adds the leader
+ * headers, and makes `?consistent` wait until the member has caught up with a confirmed leader.
+ */
+export function withConsistency(handle: CompatRoute['handle']): CompatRoute['handle'] {
+  return async (request, deps) => {
+    const isConsistent = parseConsistency(request.query) === 'consistent';
+    if (isConsistent) await confirmLeader(deps);
+    const response = await handle(request, deps);
+    // The leader may have been lost while a blocking query waited.
+    if (isConsistent && request.query.has('index')) await confirmLeader(deps);
+    const leaderHeaders = toLeaderHeaders(getLeaderContact(deps.service));
+    return { ...response, headers: { ...response.headers, ...leaderHeaders } };
+  };
+}
+
+/** Makes a linearizable read as a barrier. Rejects if no leader has a quorum. */
+async function confirmLeader({ withClient }: CompatDeps): Promise<void> {
+  const query = { type: 'stat', path: ROOT } as const;
+  await withClient({ identities: [LOCAL_MEMBER_IDENTITY] }, (client) =>
+    client.send({ type: 'read', query, consistency: 'linearizable', minRevision: NO_INDEX }),
+  );
+}

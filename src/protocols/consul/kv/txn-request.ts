@@ -1,0 +1,80 @@
+/** Parses and validates the body of `PUT /v1/txn`. Field names are case-insensitive, as in Go. */
+import { invalidArgument, RollcallError } from '../../../model/errors.js';
+import { CONSUL_TXN_OPERATIONS_MAX } from '../limits.js';
+import { type JsonFields, readString, toJsonFields } from '../registration-parser.js';
+import { createFlagsError, createSessionsError } from '../unsupported.js';
+import { normalizeDeletePrefix, normalizeKey, textToKey } from './keys.js';
+import { type KvOperation, VERBS } from './transaction.js';
+
+const KV_FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session'];
+const SESSION_VERBS = ['lock', 'unlock', 'check-session'];
+const CATALOG_OPERATIONS = ['Node', 'Service', 'Check'];
+
+export function parseTransaction(text: string): KvOperation[] {
+  const items = parseArray(text);
+  if (items.length > CONSUL_TXN_OPERATIONS_MAX)
+    throw new RollcallError(
+      'TOO_LARGE',
+      `Transaction contains too many operations (${items.length} > ${CONSUL_TXN_OPERATIONS_MAX})`,
+    );
+  return items.map((item, i) => parseOperation(toJsonFields(item, `operation ${i}`), i));
+}
+
+function parseArray(text: string): readonly unknown[] {
+  try {
+    // Go encodes a nil slice as null.
+    const value: unknown = JSON.parse(text) ?? [];
+    if (Array.isArray(value)) return value;
+  } catch {
+    // Reported below with a generic message, because the parser's error quotes part of the input.
+  }
+  throw invalidArgument('Failed to parse body: it must be a JSON array of operations');
+}
+
+function parseOperation(operation: JsonFields, position: number): KvOperation {
+  for (const name of CATALOG_OPERATIONS)
+    if ((operation.get(name.toLowerCase()) ?? null) !== null)
+      throw new RollcallError(
+        'UNIMPLEMENTED',
+        `${name} operations are not supported in a transaction: use /v1/agent/service/register`,
+      );
+  rejectUnknownFields(operation, ['kv'], position);
+  const fields = toJsonFields(operation.get('kv'), `KV of operation ${position}`);
+  rejectUnknownFields(fields, KV_FIELDS, position);
+  const verb = readString(fields, 'Verb');
+  if (SESSION_VERBS.includes(verb)) throw createSessionsError(`the verb "${verb}"`);
+  if (readString(fields, 'Session') !== '') throw createSessionsError('Session');
+  if (readUnsigned(fields, 'Flags') !== 0) throw createFlagsError('Flags');
+  if (!isVerb(verb))
+    throw invalidArgument(
+      `unknown Verb in operation ${position}: use one of ${Object.keys(VERBS).join(', ')}`,
+    );
+  const normalize = verb === 'delete-tree' ? normalizeDeletePrefix : normalizeKey;
+  const key = normalize(textToKey(readString(fields, 'Key')));
+  return { verb, key, value: readValue(fields), index: readUnsigned(fields, 'Index') };
+}
+
+function isVerb(name: string): name is KvOperation['verb'] {
+  return Object.hasOwn(VERBS, name);
+}
+
+/** Clients send the fields that they do not use as null or as an empty string. */
+function rejectUnknownFields(fields: JsonFields, known: readonly string[], position: number): void {
+  for (const [name, value] of fields)
+    if (!known.includes(name) && value !== null && value !== '')
+      throw invalidArgument(`unknown field "${name}" in operation ${position}: remove it`);
+}
+
+function readUnsigned(fields: JsonFields, name: string): number {
+  const value = fields.get(name.toLowerCase()) ?? 0;
+  if (typeof value === 'number' && Number.isInteger(value) && value >= 0) return value;
+  throw invalidArgument(`${name} must be a non-negative integer`);
+}
+
+function readValue(fields: JsonFields): Uint8Array {
+  // Go's decoder ignores line breaks, which the base64 command inserts.
+  const text = readString(fields, 'Value').replace(/[\r\n]/g, '');
+  if (text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text))
+    return Buffer.from(text, 'base64');
+  throw invalidArgument('Value must be encoded in base64, with padding');
+}

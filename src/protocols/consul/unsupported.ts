@@ -1,0 +1,17 @@
+/** Errors for the features of Consul that Rollcall does not implement, with their alternatives. */
+import { RollcallError } from '../../model/errors.js';
+
+const LOCK_ALTERNATIVES =
+  "for locks use `rollcall lock`, the SDK (docs/guides/locks.md) or ZooKeeper's protocol (--zookeeper)";
+
+/** `subject` names the part of the request that needs a session. */
+export function createSessionsError(subject: string): RollcallError {
+  const text = `${subject} needs Consul's sessions, which Rollcall does not support: ${LOCK_ALTERNATIVES}`;
+  return new RollcallError('UNIMPLEMENTED', text);
+}
+
+/** Consul's lock and semaphore recipes are the main users of flags. */
+export function createFlagsError(field: string): RollcallError {
+  const text = `${field} must be 0, because Rollcall stores no flags: put the number into the value, and ${LOCK_ALTERNATIVES}`;
+  return new RollcallError('UNIMPLEMENTED', text);
+}
