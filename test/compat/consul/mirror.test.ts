@@ -9,14 +9,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import {
-  type CommandOrReason,
-  installFromConda,
-  tryInstall,
-} from '../../support/consul/programs.js';
+import type { CommandOrReason } from '../../support/consul/programs.js';
+import { installConsul, startConsul } from '../../support/consul/server.js';
 import { until } from '../../support/drill.js';
-import { Program } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
 import { skipIfMissing } from '../../support/skip-if-missing.js';
 
@@ -26,7 +21,7 @@ const TEST_MS = 120_000;
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-consul-mirror-'));
 let consul: CommandOrReason;
 beforeAll(async () => {
-  consul = await tryInstall('micromamba', () => installFromConda(dir, 'consul', '1.7.3'));
+  consul = await installConsul(dir);
 }, SETUP_TIMEOUT_MS);
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
@@ -36,27 +31,11 @@ async function put(address: string, path: string, body: object = {}): Promise<vo
   expect(response.status, await response.text()).toBe(200);
 }
 
-async function startConsul(command: readonly string[]) {
-  const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
-  const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
-  const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
-  const args = ['agent', '-dev', `-http-port=${http}`, ...ports, ...extraFlags];
-  const program = new Program([...command, ...args], dir);
-  onTestFinished(() => program.kill());
-  const address = `127.0.0.1:${http}`;
-  const leader = () => fetch(`http://${address}/v1/status/leader`).catch(() => undefined);
-  await until(
-    async () => ((await (await leader())?.text()) ?? '').includes(':'),
-    'Consul has a leader',
-  );
-  return { program, address };
-}
-
 test(
   "rollcall mirror copies Consul's instances, drops the copy of one that registers directly, and keeps the rest when Consul dies",
   async (context) => {
     skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
-    const sourceConsul = await startConsul(consul as readonly string[]);
+    const sourceConsul = await startConsul(consul as readonly string[], dir);
     const cluster = await TestCluster.start({ members: 1, consul: true });
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());

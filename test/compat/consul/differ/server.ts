@@ -1,0 +1,74 @@
+/** One of the two servers under comparison. It translates between its own indexes and steps. */
+import { countBefore } from '../../../../src/lib/collections/binary-search.js';
+import { KvClient } from '../../../support/protocols/consul/kv.js';
+import { INDEX_PLACEHOLDER, type Request, type Response } from './request.js';
+
+const INDEX_FIELDS = ['CreateIndex', 'ModifyIndex'];
+/** Headers that describe only the transfer. */
+const IGNORED_HEADERS = [
+  'date',
+  'vary',
+  'connection',
+  'keep-alive',
+  'content-length',
+  'transfer-encoding',
+];
+
+export class Server {
+  readonly #name: string;
+  readonly #client: KvClient;
+  readonly #readLastIndex: (client: KvClient) => number | Promise<number>;
+  /** The server's last index after each step. */
+  readonly #lastIndexes: number[] = [];
+  /** The index that the server has reported for a step. */
+  readonly #reported = new Map<number, number>();
+
+  constructor(
+    name: string,
+    address: string,
+    readLastIndex: (client: KvClient) => number | Promise<number>,
+  ) {
+    this.#name = name;
+    this.#client = new KvClient(address);
+    this.#readLastIndex = readLastIndex;
+  }
+
+  async send({ method, path, body = '' }: Request): Promise<Response> {
+    const resolvedBody = typeof body === 'string' ? this.#resolve(body) : body;
+    const response = await this.#client
+      .send(method, this.#resolve(path), resolvedBody)
+      .catch((cause) => {
+        throw new Error(`${this.#name} did not respond to ${method} ${path} ${body}`, { cause });
+      });
+    const unchanged = method === 'GET' ? this.#lastIndexes.at(-1) : undefined;
+    this.#lastIndexes.push(unchanged ?? (await this.#readLastIndex(this.#client)));
+    const headers: Record<string, string | number> = {};
+    for (const [name, value] of Object.entries(response.headers))
+      if (!IGNORED_HEADERS.includes(name)) headers[name] = String(value);
+    if ('x-consul-index' in headers) headers['x-consul-index'] = this.#toStep(response.index);
+    const isJson = headers['content-type'] === 'application/json';
+    const text = response.bytes.toString(isJson ? 'utf8' : 'latin1');
+    const parsed = isJson ? JSON.parse(text, (name, value) => this.#normalize(name, value)) : text;
+    return { status: response.status, headers, body: parsed };
+  }
+
+  /** A step for which this server has reported no index gets the last index at that time. */
+  #resolve(text: string): string {
+    return text.replace(INDEX_PLACEHOLDER, (_, step) =>
+      String(this.#reported.get(Number(step)) ?? this.#lastIndexes[Number(step)]),
+    );
+  }
+
+  #normalize(name: string, value: unknown): unknown {
+    if (name === 'What') return String(value).replace(/ index .* != \d+$/, ' index A != B');
+    if (!INDEX_FIELDS.includes(name)) return value;
+    const step = this.#toStep(value as number);
+    if (step < this.#lastIndexes.length) this.#reported.set(step, value as number);
+    return step;
+  }
+
+  /** An index that the server has not stored maps to the step after the current one. */
+  #toStep(index: number): number {
+    return countBefore(this.#lastIndexes, (lastIndex) => lastIndex < index);
+  }
+}

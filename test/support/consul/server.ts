@@ -1,0 +1,27 @@
+/** Installs and starts a real Consul: the last freely licensed version on conda-forge. */
+import { onTestFinished } from 'vitest';
+import { until } from '../drill.js';
+import { Program } from '../languages.js';
+import { freePorts } from '../ports.js';
+import { type CommandOrReason, installFromConda, tryInstall } from './programs.js';
+
+export function installConsul(dir: string): Promise<CommandOrReason> {
+  return tryInstall('micromamba', () => installFromConda(dir, 'consul', '1.7.3'));
+}
+
+/** Starts a development agent that runs until the end of the current test. */
+export async function startConsul(command: readonly string[], dir: string) {
+  const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
+  const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
+  const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
+  const args = ['agent', '-dev', '-log-level=warn', `-http-port=${http}`, ...ports, ...extraFlags];
+  const program = new Program([...command, ...args], dir);
+  onTestFinished(() => program.kill());
+  const address = `127.0.0.1:${http}`;
+  const leader = () => fetch(`http://${address}/v1/status/leader`).catch(() => undefined);
+  await until(
+    async () => ((await (await leader())?.text()) ?? '').includes(':'),
+    'Consul has a leader',
+  );
+  return { program, address };
+}
