@@ -145,6 +145,13 @@ export interface AccessChecker {
    * rules.
    */
   isVisibleByAcl(identities: readonly string[], path: string): boolean;
+  /**
+   * Returns whether the node's own ACL gives the client the permission, such as READ. Does not check
+   * RBAC rules.
+   */
+  isAllowedByAcl(identities: readonly string[], permission: number, path: string): boolean;
+  /** Returns whether the node exists and has an ACL other than the default, open one. */
+  hasAcl(path: string): boolean;
   /** Returns true if rules are enforced and the identities have no role. */
   hasNoRole(identities: readonly string[]): boolean;
   /**

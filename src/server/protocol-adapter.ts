@@ -128,6 +128,9 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     allows: (identities, verb, path) => access.allows(identities, verb, qualifyPath(root, path)),
     isVisibleByAcl: (identities, path) =>
       access.isVisibleByAcl(identities, qualifyPath(root, path)),
+    isAllowedByAcl: (identities, permission, path) =>
+      access.isAllowedByAcl(identities, permission, qualifyPath(root, path)),
+    hasAcl: (path) => access.hasAcl(qualifyPath(root, path)),
     checkNamespaceAccess: (identities) => access.checkNamespaceAccess(identities, root),
     token: (name) => access.token(name),
     formatActor: (claimedActor, identities) => access.formatActor(claimedActor, identities),

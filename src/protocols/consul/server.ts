@@ -21,7 +21,9 @@ import { createSessionsError } from './unsupported.js';
  */
 const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
+  NO_CHILDREN_FOR_EPHEMERALS: 400,
   TOO_LARGE: 413,
+  QUOTA_EXCEEDED: 403,
   DENIED: 403,
   UNAUTHENTICATED: 403,
   UNIMPLEMENTED: 501,

@@ -64,6 +64,14 @@ export class ReadAuthorizer implements AccessChecker {
     return true;
   }
 
+  isAllowedByAcl(identities: readonly string[], permission: number, path: string): boolean {
+    return this.#state.tree.isAllowedByNodeAcl(path, identities, permission);
+  }
+
+  hasAcl(path: string): boolean {
+    return (this.#state.tree.accessAt(path)?.aclId ?? 0) !== 0;
+  }
+
   hasNoRole(identities: readonly string[]): boolean {
     const { rbac } = this.#state.tree;
     return rbac.mode === 'enforce' && !rbac.hasRoleInAnyNamespace(identities);

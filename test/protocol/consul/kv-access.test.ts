@@ -1,6 +1,6 @@
 /** Tests that roles, ACLs and namespaces apply to Consul's KV API. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { PERMISSIONS_ALL } from '../../../src/model/node.js';
+import { NULL_DATA, PERMISSIONS_ALL, READ } from '../../../src/model/node.js';
 import { connect } from '../../support/client.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
@@ -91,4 +91,38 @@ test('each namespace has its own keys', async () => {
   expect((await root.get('env/name?raw')).body).toBe('default');
   const outsider = await withGrants('outsider', 'read /kv');
   expect((await outsider.get('env/name?ns=staging')).status).toBe(403);
+});
+
+const forLoopback = (permissions: number) => [{ scheme: 'ip', id: '127.0.0.1', permissions }];
+const FOR_OTHERS = [{ scheme: 'ip', id: '10.9.9.9', permissions: PERMISSIONS_ALL }];
+
+test('a parent that was created with an ACL keeps it when its last key is deleted', async () => {
+  await root.put('first');
+  await admin.create('/kv/private', NULL_DATA, { acl: forLoopback(PERMISSIONS_ALL) });
+  expect((await root.get('private')).status).toBe(404);
+  await root.put('private/a');
+  expect((await root.delete('private/a')).body).toBe(true);
+  expect(await admin.get('/kv/private')).toBeDefined();
+});
+
+test('a key can be deleted when an ACL forbids deleting its empty parent', async () => {
+  const writer = await withGrants('writer', 'read /kv', 'write /kv');
+  await root.put('fixed/dir/a');
+  await admin.setAcl('/kv/fixed', forLoopback(READ));
+  expect((await writer.delete('fixed/dir/a')).body).toBe(true);
+  expect((await root.get('fixed/dir/a')).status).toBe(404);
+});
+
+test('a listing includes empty values when only an ACL above its prefix denies reading', async () => {
+  const lister = await withGrants('deep', 'read /kv');
+  await root.put('outer/inner/empty');
+  await admin.setAcl('/kv/outer', FOR_OTHERS);
+  expect((await lister.get('outer/inner/?keys')).body).toEqual(['outer/inner/empty']);
+});
+
+test('a listing omits an unreadable key that equals its prefix', async () => {
+  const lister = await withGrants('prefix', 'read /kv');
+  for (const key of ['same/a', 'same/a/below', 'same/ab']) await root.put(key, 'x');
+  await admin.setAcl('/kv/same/a', FOR_OTHERS);
+  expect((await lister.get('same/a?keys')).body).toEqual(['same/ab']);
 });

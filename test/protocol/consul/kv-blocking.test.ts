@@ -2,7 +2,8 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { LocalClient } from '../../../src/api/local-client.js';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
@@ -142,4 +143,26 @@ test('after a restore, a query with a later index returns the restored value at 
     ]);
   expect((await restored.put(`app/a?cas=${index}`, 'new')).body).toBe(false);
   expect((await restored.get('?keys')).body).toEqual(['app/a', 'app/sub/b', 'top', 'top/child']);
+});
+
+test('a stale query with an index that the cluster has not reached returns at once', async () => {
+  const { index } = await kv.get('app/a');
+  const response = await kv.get(`app/a?stale&index=${index + 1_000_000}`);
+  expect(response).toMatchObject({ status: 200, index });
+});
+
+test('a query returns at once if a key is deleted while the member reads the prefix', async () => {
+  const { index } = await kv.get('app/?keys');
+  const { send } = LocalClient.prototype;
+  const spy = vi.spyOn(LocalClient.prototype, 'send');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(async function (this: LocalClient, request) {
+    if (request.type === 'read' && request.query.type === 'subtree') {
+      spy.mockRestore();
+      await kv.delete('app/a');
+    }
+    return send.call(this, request);
+  });
+  const response = await kv.get(`app/?keys&index=${index}`);
+  expect([response.body, response.index > index]).toEqual([['app/sub/b'], true]);
 });

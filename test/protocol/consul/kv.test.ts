@@ -1,5 +1,6 @@
 /** Tests Consul's KV API: keys, values, transactions, limits and invalid input. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { NULL_DATA } from '../../../src/model/node.js';
 import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient, toBase64 } from '../../support/protocols/consul/kv.js';
@@ -88,6 +89,16 @@ describe('keys', () => {
     expect(await listKeys('%C3')).toEqual(['é']);
     expect(await consul.client.get('/kv/é')).toBeDefined();
   });
+
+  test.each(['.%C3%A9', '..%C3%A9', '..%00', '..%5C..', '%7Fstaging', '%C0%AF..', '%252e%252e'])(
+    'the key %s, which resembles a way out of /kv, is an ordinary key',
+    async (key) => {
+      await putAll(key);
+      expect([await countRootChildren(), (await listKeys(key)).length]).toEqual([1, 1]);
+      expect((await kv.delete(`${key}?recurse`)).body).toBe(true);
+      expect(await countRootChildren()).toBe(0);
+    },
+  );
 
   test('empty and dot segments are removed without a redirect', async () => {
     await putAll('/a//b', 'a/./c', 'a/x/../.lock');
@@ -241,7 +252,30 @@ describe('transactions', () => {
   });
 });
 
+describe('nodes of other clients', () => {
+  test('a transaction does not delete a node without a value that it only reads', async () => {
+    await kv.put('dir/a');
+    await consul.client.create('/kv/dir/marker', NULL_DATA);
+    expect((await kv.txn({ Verb: 'get-tree', Key: 'dir/' }, set('b', ''))).status).toBe(200);
+    expect(await consul.client.get('/kv/dir/marker')).toBeDefined();
+  });
+
+  test('a key below an ephemeral node gets 400', async () => {
+    await kv.put('a');
+    await using session = await consul.client.session();
+    await session.create('/kv/owned', 'x', { kind: 'ephemeral' });
+    expect(await kv.put('owned/a')).toMatchObject({ status: 400, body: mentioning('ephemeral') });
+  });
+});
+
 describe('limits', () => {
+  test('a transaction can create and delete the most keys of the greatest depth', async () => {
+    const keys = range(64).map((i) => `${i}${'/x'.repeat(63)}`);
+    expect((await kv.txn(...keys.map((key) => set(key, '')))).status).toBe(200);
+    expect((await kv.txn(...keys.map((Key) => ({ Verb: 'delete', Key })))).status).toBe(200);
+    expect(await countRootChildren()).toBe(0);
+  });
+
   test("a larger value or transaction than Consul accepts gets 413 with Consul's text", async () => {
     expect((await kv.put('a', Buffer.alloc(BODY_BYTES_MAX))).body).toBe(true);
     for (const path of ['/v1/kv/a', '/v1/txn'])
@@ -272,7 +306,10 @@ describe('limits', () => {
   test('a quota on a subtree rejects a write, which then creates no parents', async () => {
     await kv.put('limited/a');
     await consul.client.admin.setQuota('/kv/limited', { maxNodes: 3 });
-    expect(await kv.put('limited/b/c')).toMatchObject({ status: 500, body: mentioning('quota') });
+    expect(await kv.put('limited/b/c')).toMatchObject({
+      status: 403,
+      body: mentioning('quota exceeded', '/kv/limited', 'rollcall tree quota'),
+    });
     expect(await consul.client.get('/kv/limited/b')).toBeUndefined();
   });
 });

@@ -13,6 +13,8 @@ const ALLOW_ALL_AUTHORIZER = {
   checkAccess: () => undefined,
   isVisibleByAcl: () => true,
   allows: () => true,
+  isAllowedByAcl: () => true,
+  hasAcl: () => false,
   hasNoRole: () => false,
   isOperator: () => false,
   whenRulesCurrent: (authorize: () => void) => authorize(),

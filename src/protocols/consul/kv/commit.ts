@@ -13,14 +13,16 @@ import {
 } from '../../../model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, stripNamespaceRoot } from '../../../model/namespace.js';
-import type { TreeNode } from '../../../model/node.js';
+import { DELETE, type TreeNode } from '../../../model/node.js';
+import { parentPath } from '../../../model/path.js';
+import { messageWithoutCode } from '../../../rpc/error-conversion.js';
 import {
   CONSUL_KV_ATTEMPTS_MAX,
   CONSUL_KV_DELETE_BYTES_MAX,
   CONSUL_KV_NODE_OVERHEAD_BYTES,
   CONSUL_KV_READ_BYTES_MAX,
 } from '../limits.js';
-import { type Key, keyToPath, listAncestors } from './keys.js';
+import { findKeyInScope, type Key, keyToPath, listAncestors } from './keys.js';
 import {
   type KeyChanges,
   listChanges,
@@ -32,6 +34,7 @@ import {
 import { createTooManyKeysError } from './query.js';
 import {
   isAllowed,
+  isAllowedByAcl,
   type KvContext,
   type KvSnapshot,
   type ReadScope,
@@ -119,7 +122,7 @@ async function commit(
     throw createTooManyKeysError(CONSUL_KV_READ_BYTES_MAX);
   if (errors.length > 0 || writes.length === 0) return { errors, results, hasWritten: false };
   const changes = listChanges(evaluation);
-  const plan = await planWithParents(context, changes, snapshot.nodes);
+  const plan = await planWithParents(context, { writes, changes }, snapshot.nodes);
   const hasWritten = plan.operations.length > 0;
   const guards = mergeGuards([...planGuards(operations, snapshot, changes), ...plan.guards]);
   const { revision, createRevisions } = hasWritten
@@ -153,7 +156,7 @@ function requireWriteGrant(context: KvContext, path: string): void {
 
 async function planWithParents(
   context: KvContext,
-  changes: KeyChanges,
+  { writes, changes }: { readonly writes: readonly KvOperation[]; readonly changes: KeyChanges },
   nodes: ReadonlyMap<string, TreeNode>,
 ): Promise<Plan> {
   const ancestors = new Set([...changes.deleted, ...changes.written.keys()].flatMap(listAncestors));
@@ -162,11 +165,23 @@ async function planWithParents(
     [...ancestors].filter((path) => !nodes.has(path)),
   );
   const known = new Map([...parents.map((node) => [node.path, node] as const), ...nodes]);
-  return planChanges(changes, known, (path) => mayPrune(context, path));
+  const deletedPrefixes = writes.filter(({ verb }) => verb === 'delete-tree').map(toScope);
+  // A node that the transaction only reads must stay.
+  const isAffected = (path: string) =>
+    ancestors.has(path) ||
+    deletedPrefixes.some((scope) => findKeyInScope(path, scope) !== undefined);
+  return planChanges(changes, known, (path) => isAffected(path) && mayPrune(context, path));
 }
 
+/** A parent with an ACL stays, because the next write would create it again without one. */
 function mayPrune(context: KvContext, path: string): boolean {
-  return isAllowed(context, 'read', path) && isAllowed(context, 'write', path);
+  const { deps, principal } = context;
+  return (
+    isAllowed(context, 'read', path) &&
+    isAllowed(context, 'write', path) &&
+    isAllowedByAcl(context, DELETE, parentPath(path)!) &&
+    !deps.service.access.hasAcl(qualifyPath(resolveNamespaceRoot(principal), path))
+  );
 }
 
 /**
@@ -194,9 +209,17 @@ async function submit({ deps, principal }: KvContext, plan: Plan) {
     const text = `the transaction takes ${bytes} bytes with the keys that its prefixes match, and the limit is ${REQUEST_BYTES_MAX}: split it, or use DELETE with ?recurse`;
     throw new RollcallError('TOO_LARGE', text);
   }
-  const delivery = await deps.withClient(principal, (client) => client.write(body, 0));
+  const delivery = await deps
+    .withClient(principal, (client) => client.write(body, 0))
+    .catch(rethrowWithQuotaHint);
   const createRevisions = new Map<string, number>();
   for (const [i, result] of expectOutcome(delivery, 'transacted').results.entries())
     if ('stat' in result) createRevisions.set(plan.operations[i]!.path, result.stat.createRevision);
   return { revision: delivery.revision, createRevisions };
+}
+
+function rethrowWithQuotaHint(error: unknown): never {
+  if (!isRollcallError(error, 'QUOTA_EXCEEDED')) throw error;
+  const text = `${messageWithoutCode(error)}: delete keys, or raise the quota with \`rollcall tree quota\``;
+  throw new RollcallError('QUOTA_EXCEEDED', text);
 }

@@ -64,10 +64,12 @@ export function planChanges(
   return { guards, operations };
 }
 
-/** Whether the node is only a parent of keys. One whose ACL was set is not, so that it stays. */
+/** Whether the node is only a parent of keys, and not a lock or other node of another client. */
 function isPlainParent(node: TreeNode): boolean {
   const { path, stat } = node;
-  return !holdsValue(node) && stat.aclVersion === 0 && path !== KV_ROOT && isWithin(path, KV_ROOT);
+  return (
+    !holdsValue(node) && stat.kind === 'persistent' && path !== KV_ROOT && isWithin(path, KV_ROOT)
+  );
 }
 
 function toCreate(path: string, data: Uint8Array): TreeOperation {

@@ -95,7 +95,7 @@ async function readListing(
     const { modifyIndex } = entries[0];
     return { entries, index: modifyIndex, lastChange: modifyIndex, revision };
   }
-  let lastChange = 0;
+  let lastChange = snapshot.lastEventRevision;
   if (scope.isPrefix)
     for (const { stat } of snapshot.nodes.values())
       lastChange = Math.max(lastChange, stat.modifyRevision, stat.childrenRevision);

@@ -8,7 +8,7 @@ import type { TreeEvent } from '../../../model/event.js';
 import { asRevision } from '../../../model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../../model/namespace.js';
-import type { NodeStat, TreeNode } from '../../../model/node.js';
+import { type NodeStat, READ, type TreeNode } from '../../../model/node.js';
 import { pathByteLength } from '../../../model/path.js';
 import type { WatchStart } from '../../../server/member-api.js';
 import type { Query } from '../../../server/read-query-types.js';
@@ -50,12 +50,26 @@ export interface KvSnapshot {
   /** The stat of each prefix's base node, from no later than `revision`, if it exists. */
   readonly bases: ReadonlyMap<string, NodeStat | undefined>;
   readonly revision: number;
+  /**
+   * The revision of the last change in the scopes during the read, or 0. The stats of parents that
+   * were read before it do not show it.
+   */
+  readonly lastEventRevision: number;
   readonly isTruncated: boolean;
 }
 
 export function isAllowed({ deps, principal }: KvContext, verb: Verb, path: string): boolean {
   const fullPath = qualifyPath(resolveNamespaceRoot(principal), path);
   return deps.service.access.allows(principal.identities, verb, fullPath);
+}
+
+export function isAllowedByAcl(
+  { deps, principal }: KvContext,
+  permission: number,
+  path: string,
+): boolean {
+  const fullPath = qualifyPath(resolveNamespaceRoot(principal), path);
+  return deps.service.access.isAllowedByAcl(principal.identities, permission, fullPath);
 }
 
 export function toWatch({ base, isPrefix }: ReadScope, watch: number, start: WatchStart['start']) {
@@ -137,12 +151,14 @@ class SnapshotReader {
       if (isTruncated) break;
     }
     const revision = this.#revision ?? 0;
+    let lastEventRevision = 0;
     for (const event of this.#events) {
       if (event.revision > revision) break;
+      lastEventRevision = Math.max(lastEventRevision, event.revision);
       if (event.type === 'deleted') this.#nodes.delete(event.path);
       else this.#nodes.set(event.path, event);
     }
-    return { nodes: this.#nodes, bases: this.#bases, revision, isTruncated };
+    return { nodes: this.#nodes, bases: this.#bases, revision, lastEventRevision, isTruncated };
   }
 
   async #watch(scopes: readonly ReadScope[]): Promise<void> {
@@ -180,7 +196,8 @@ class SnapshotReader {
     if (stat === undefined) return true;
     let after = start.length > path.length + 1 ? start : path;
     // A page begins after its cursor.
-    if (after.startsWith(start)) await this.#readNode(after, scope);
+    if (after.startsWith(start) && isAllowedByAcl(this.#context, READ, after))
+      await this.#readNode(after, scope);
     for (let limit = FIRST_PAGE_NODES; ; limit = Math.min(4 * limit, PAGE_NODES_MAX)) {
       const page = await this.#send({ type: 'subtree', path, after, limit, withData: true });
       const { nodes = [], more } = expectQueryResult(page, 'nodes');
@@ -196,10 +213,7 @@ class SnapshotReader {
 
   /** A listing shows a node whose ACL denies reading as if it were empty. */
   #isReadable({ path, data }: TreeNode): boolean {
-    if (data.length > 0) return true;
-    const { deps, principal } = this.#context;
-    const fullPath = qualifyPath(resolveNamespaceRoot(principal), path);
-    return deps.service.access.isVisibleByAcl(principal.identities, fullPath);
+    return data.length > 0 || isAllowedByAcl(this.#context, READ, path);
   }
 
   #add(node: TreeNode, scope: ReadScope): void {
