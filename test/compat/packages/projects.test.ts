@@ -1,5 +1,5 @@
 /**
- * Tests the instructions in docs/guides/packages.md. The packed package is installed like any
+ * Tests the bundler section of docs/guides/sdk.md. The packed package is installed like any
  * other, with its dependencies from the registry, and the example programs are built and run in
  * common project setups. Bundles run in an otherwise empty directory.
  */
