@@ -144,7 +144,7 @@ await step('transactions: a transaction applies all operations or none', async (
 await step('access lists: an ACL allows its user and denies other clients', async () => {
   const owner = await connect();
   owner.client.addAuthInfo('digest', Buffer.from('eve:secret'));
-  const acl = [new ACL(Permission.ALL_PERMISSIONS, new Id('auth', ''))];
+  const acl = [new ACL(Permission.ALL, new Id('auth', ''))];
   await owner.create('/eves', Buffer.from('hers'), acl, CreateMode.PERSISTENT);
   assertEqual('hers', String(await owner.getData('/eves', undefined)));
   assertEqual('digest', (await owner.getACL('/eves'))[0].id.scheme);
