@@ -62,7 +62,7 @@ it('`render` rewrites only the files that changed, and runs the reload command a
   await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('a b \na c b \n');
   expect(statSync(pathOf('two')).ino).toBe(inodeBefore);
   expect(statSync(pathOf('one')).mode & 0o777).toBe(0o664);
-  expect(readdirSync(dir).sort()).toEqual(['one', 'one.in', 'notified', 'two', 'two.in']);
+  expect(readdirSync(dir).sort()).toEqual(['notified', 'one', 'one.in', 'two', 'two.in']);
 });
 
 it('`render` does not run the reload command for a change that affects no file', async () => {
@@ -76,7 +76,7 @@ it('`render` does not run the reload command for a change that affects no file',
   await sleep(500);
   await register('calm', 'b');
   await expect.poll(() => read('calm'), POLL_OPTIONS).toBe('a b ');
-  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('notified\ntold\n');
+  await expect.poll(() => read('notified'), POLL_OPTIONS).toBe('notified\nnotified\n');
 });
 
 it('`render` retries a failed reload command until it succeeds, with the latest output', async () => {

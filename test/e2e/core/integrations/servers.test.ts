@@ -87,6 +87,6 @@ test('importing integrations/servers loads no framework and no client code other
   await once(child, 'close');
   const loaded = output.split('\n');
   expect(loaded.some((url) => url.includes('/dist/integrations/servers/serve.js'))).toBe(true);
-  const unneededPattern = /\/node_modules\/|\/dist\/client\/(?!core\/(log|context)\.js)/;
+  const unneededPattern = /\/node_modules\/|\/dist\/client\/(?!core\/(log|async-context)\.js)/;
   expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });
