@@ -119,7 +119,7 @@ interface PendingChange {
 }
 
 /**
- * An event buffered for a slow subscriber, and whether the subscriber was last told that the
+ * An event buffered for a slow subscriber, and whether the subscriber was last notified that the
  * event's instance is registered.
  */
 export interface BacklogEvent {

@@ -12,7 +12,7 @@ import { READ_BYTES_MIN } from '../model/limits.js';
 /** The interval between checks for slow clients. */
 const CHECK_INTERVAL_MS = 2_500;
 
-/** The parts of a connection that the monitor uses. */
+/** The parts of a connection that the slow-client monitor uses. */
 export interface MonitoredConnection extends Pick<Socket, 'writableLength' | 'bytesWritten'> {
   destroy(): unknown;
 }

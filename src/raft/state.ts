@@ -57,8 +57,9 @@ export interface Leader {
   readonly progress: Map<MemberId, Progress>;
   readonly reads: ReadRounds;
   /**
-   * The highest index that the leader has told any follower to commit once it is on that follower's
-   * disk. It can exceed the leader's own commit index, so linearizable reads must wait for it.
+   * The highest index that the leader has allowed any follower to commit once it is on that
+   * follower's disk. It can exceed the leader's own commit index, so linearizable reads must wait
+   * for it.
    */
   announcedIndex: Index;
   heartbeatTicks: number;

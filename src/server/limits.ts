@@ -95,7 +95,7 @@ export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
  */
 export const AUTHZ_PRECHECK_BYTES_MIN = 1024;
 /**
- * Maximum time that a draining instance is told to wait for clients to notice the drain, so that
+ * Maximum time that a draining instance must wait for clients to notice the drain, so that
  * one slowly polling client cannot delay every rolling deploy.
  */
 export const DRAIN_WAIT_MS_MAX = 20_000;

@@ -156,7 +156,7 @@ function toSessionEnd(cause: string): SessionEnd {
 
 /**
  * How often an idle member sends an empty session report to check that the leader still has a
- * quorum. It allows several attempts before clients are told that their data is STALE.
+ * quorum. It allows several attempts before clients are notified that their data is STALE.
  */
 const CONFIRMATION_INTERVAL_MS = CONFIRMATION_AGE_MS_MAX / 5;
 
@@ -204,7 +204,7 @@ interface PendingTouch {
  * Builds the report that this member sends to the leader every 100 ms: which sessions were active,
  * and which clients closed their connection. A client's heartbeat (touch) is acknowledged only
  * after a leader with a quorum has confirmed the report (contract S2). These confirmations also
- * show that this member is up to date; without a recent one, its clients are told that their data
+ * show that this member is up to date; without a recent one, its clients are notified that their data
  * is STALE (contract 8).
  */
 export class SessionReporter {

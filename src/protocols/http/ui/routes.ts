@@ -69,7 +69,8 @@ const encodeViewEvent = memoizeWeak(({ tag, text }: BuiltView) =>
 );
 
 /**
- * Streams views as server-sent events. Nothing is queued: a slow client skips to the newest view.
+ * Streams the data of the web UI's pages as server-sent events. Nothing is queued: a slow client
+ * receives only the newest state.
  */
 class ViewStreams {
   readonly #viewCache: ViewCache;

@@ -70,7 +70,10 @@ export function isPublicWord(word: string): boolean {
   return word === 'ruok' || word === 'isro';
 }
 
-/** Returns ZooKeeper's exact message for a disallowed word, which monitoring tools recognize. */
+/**
+ * Returns ZooKeeper's exact error message for a four-letter command that is not on the allowlist.
+ * Monitoring tools match this text.
+ */
 export function notWhitelistedMessage(word: string): string {
   return `${word} is not executed because it is not in the whitelist.\n`;
 }
