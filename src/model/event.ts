@@ -3,10 +3,11 @@
  * revision together.
  */
 import type { Revision } from './id-types.js';
+import type { InstanceExtension } from './instance-extension.js';
 import type { NodeStat, Override } from './node.js';
 
 /** The kind of change that a watch event reports for a node. */
-export type EventType = 'created' | 'changed' | 'deleted' | 'overridden';
+export type EventType = 'created' | 'changed' | 'deleted' | 'overridden' | 'healthChanged';
 
 /** The cause of a change: the action or automatic rule that triggered it. */
 export type Cause =
@@ -42,6 +43,8 @@ export interface TreeEvent {
   readonly cause: Cause;
   /** For an instance node, the operator override in force after the event. */
   readonly override?: Override;
+  /** For an instance node, its extension after the event, or its last one if it was deleted. */
+  readonly extension?: InstanceExtension;
   /**
    * For a change to a child of a service node: true if the node held no valid instance before the
    * change.

@@ -3,7 +3,9 @@
  * with the fields of Curator's x-discovery ServiceInstance plus Rollcall's own fields
  * (`codec/instance.ts`).
  */
+import type { HealthCheck, Maintenance } from './health-check.js';
 import type { Revision } from './id-types.js';
+import type { InstanceExtension } from './instance-extension.js';
 import type { Override } from './node.js';
 
 /** The lifecycle state of an instance. Only UP instances receive new requests. */
@@ -111,6 +113,15 @@ export interface Instance extends InstanceSpec {
   readonly overridden: boolean;
   /** The operator override. Set only if `overridden` is true. */
   readonly override?: Override;
+  /** The instance's health checks. Absent if it has none. A critical check makes it DOWN. */
+  readonly checks?: readonly HealthCheck[];
+  /** Set while the instance is in maintenance mode, which makes it DOWN. */
+  readonly maintenance?: readonly Maintenance[];
+  /**
+   * Set only inside a member, for its protocol adapters. It is never sent to a client.
+   * @internal
+   */
+  readonly extension?: InstanceExtension;
   /**
    * True if the instance may be dead: it timed out or was restored from a backup, and has not
    * registered since. A suspect that timed out is listed only while it is served as a last resort.

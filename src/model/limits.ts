@@ -359,3 +359,10 @@ export const CLIENT_HANDSHAKE_MS_MAX = 10_000;
  * after this long, so a later handshake would only delay other clients.
  */
 export const HANDSHAKE_WAIT_MS_MAX = 1_500;
+
+/** Maximum number of health checks of one instance. Every event of the instance carries them all. */
+export const CHECKS_PER_INSTANCE_MAX = 16;
+/** Maximum size of a health check's id, in UTF-8 bytes. */
+export const CHECK_ID_BYTES_MAX = 512;
+/** Maximum size of a health check's output, in UTF-8 bytes. It is Consul's default. */
+export const CHECK_OUTPUT_BYTES_MAX = 4096;

@@ -1,5 +1,6 @@
 /** Types for tree nodes and their metadata, following ZooKeeper's data model and its full stat. */
 import type { Revision, SessionId } from './id-types.js';
+import type { InstanceExtension } from './instance-extension.js';
 
 /**
  * Sentinel for null node data, which ZooKeeper clients distinguish from empty data. Compare it by
@@ -92,6 +93,8 @@ export interface TreeNode {
   readonly isNull?: true;
   /** Instances only: set while an operator's override is in force. */
   readonly override?: Override;
+  /** Instances only: the data stored beside the node. A client receives only its `health`. */
+  readonly extension?: InstanceExtension;
 }
 
 /** The sort key that orders all nodes by creation. */

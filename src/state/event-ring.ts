@@ -13,6 +13,7 @@ const TYPE_CODES: Readonly<Record<EventType, number>> = {
   changed: 1,
   deleted: 2,
   overridden: 3,
+  healthChanged: 4,
 };
 const CAUSE_CODES: Readonly<Record<Cause, number>> = {
   client: 0,

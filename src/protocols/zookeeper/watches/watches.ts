@@ -58,6 +58,7 @@ const ZOOKEEPER_EVENT_TYPE: Readonly<Record<TreeEventType, EventType>> = {
   deleted: 'deleted',
   changed: 'dataChanged',
   overridden: 'dataChanged',
+  healthChanged: 'dataChanged',
 };
 
 /**

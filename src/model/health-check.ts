@@ -1,0 +1,121 @@
+/**
+ * Named health checks, as in Consul. An instance has a list of checks, and its health is the worst
+ * of their statuses. Checks are replicated beside the instance's node, not in its JSON.
+ */
+import type { Revision } from './id-types.js';
+
+/** The status of a check. `warning` still receives traffic; `critical` makes an instance DOWN. */
+export type CheckStatus = 'passing' | 'warning' | 'critical';
+
+/** All check statuses, from best to worst. */
+export const CHECK_STATUSES: readonly CheckStatus[] = ['passing', 'warning', 'critical'];
+
+/** How a check gets its results. `custom` is a function or command of the registering program. */
+export type CheckKind = 'ttl' | 'http' | 'tcp' | 'grpc' | 'custom';
+
+export const CHECK_KINDS: readonly CheckKind[] = ['ttl', 'http', 'tcp', 'grpc', 'custom'];
+
+/** The result of one probe or heartbeat. */
+export interface CheckResult {
+  readonly status: CheckStatus;
+  /** Describes the result, such as "503: database unreachable". At most CHECK_OUTPUT_BYTES_MAX. */
+  readonly output: string;
+  /**
+   * Set on a critical result if there was no response or no heartbeat at all. The network may be
+   * at fault, so the instance can become a suspect.
+   */
+  readonly timedOut?: true;
+}
+
+/** A check and its current result, as the instance's owner reports it. */
+export interface CheckReport extends CheckResult {
+  /** Unique among the checks of one instance. */
+  readonly id: string;
+  readonly kind: CheckKind;
+}
+
+/** A check as callers see it. `output` belongs to the result that last changed the status. */
+export interface HealthCheck extends CheckReport {
+  /** When the status last changed, in Unix milliseconds by the leader's clock. */
+  readonly since: number;
+}
+
+/**
+ * Maintenance mode, which an instance's owner sets. The instance is DOWN meanwhile, and its checks
+ * keep their own statuses.
+ */
+export interface Maintenance {
+  /** `instance` covers one instance; `host` covers all instances that a host registers. */
+  readonly scope: 'instance' | 'host';
+  readonly reason: string;
+}
+
+/** The health of an instance, as sent to all clients. */
+export interface InstanceHealth {
+  readonly checks: readonly HealthCheck[];
+  /** At most one entry for each scope. */
+  readonly maintenance: readonly Maintenance[];
+  /** The revision of the latest change to the checks or the maintenance mode. */
+  readonly revision: Revision;
+}
+
+/** What a probe connects to. */
+export type ProbeTarget =
+  | {
+      readonly kind: 'http';
+      readonly url: string;
+      readonly method: string;
+      readonly headers: Readonly<Record<string, readonly string[]>>;
+      readonly body: string;
+      readonly followRedirects: boolean;
+      readonly tlsSkipVerify: boolean;
+    }
+  | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
+  | {
+      readonly kind: 'grpc';
+      readonly host: string;
+      readonly port: number;
+      /** The service name for grpc.health.v1. Empty checks the whole server. */
+      readonly service: string;
+      readonly tls: boolean;
+      readonly tlsSkipVerify: boolean;
+    };
+
+/** The numbers of consecutive results that change a check's status. Each is at least 1. */
+export interface CheckThresholds {
+  readonly successesBeforePassing: number;
+  readonly failuresBeforeCritical: number;
+}
+
+/** A periodic probe. */
+export interface Probe extends CheckThresholds {
+  readonly target: ProbeTarget;
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
+}
+
+/** The settings of a check that the cluster manages, because the instance has no session. */
+export interface CheckDefinition {
+  /**
+   * The leader makes the check critical if no result is reported for this long. For a probe, this
+   * covers the case that no member runs it.
+   */
+  readonly ttlMs: number;
+  /** The leader deregisters the instance once the check was critical for this long. 0 is never. */
+  readonly deregisterAfterMs: number;
+  /** The probe that a member runs. It may hold secrets, so it is never sent to clients. */
+  readonly probe?: Probe;
+  /** Opaque data of the protocol that defined the check, such as Consul's name and notes. */
+  readonly protocolData: string;
+}
+
+/** A check to add to an instance, with its initial result. */
+export interface CheckSpec extends CheckReport {
+  readonly definition?: CheckDefinition;
+}
+
+/** Returns the worst status of the checks, or `passing` if there are none. */
+export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): CheckStatus {
+  if (checks.some(({ status }) => status === 'critical')) return 'critical';
+  return checks.some(({ status }) => status === 'warning') ? 'warning' : 'passing';
+}
