@@ -1,8 +1,9 @@
 /**
- * Consul registration fields that have no equivalent in the catalog. They are stored in one
- * reserved tag, so that any member can return them as they were sent. Consul service IDs are unique
- * only per machine, so the catalog ID includes the machine's address.
+ * The fields of Consul's services and checks that have no equivalent in the catalog. They are
+ * stored as protocol data, so that any member can return them as they were sent. A mirror writes
+ * such data too, so it is validated when read, and it says nothing about who owns an instance.
  */
+import * as v from 'valibot';
 import {
   type FieldChecks,
   hasFields,
@@ -12,7 +13,99 @@ import {
 } from '../../catalog/reserved-tags.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import { CONSUL_PROBES_MAX } from './limits.js';
+
+/** Like `v.record`, but keeps keys such as "constructor". */
+const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
+  v.custom<Readonly<Record<string, Value>>>(
+    (input) =>
+      typeof input === 'object' &&
+      input !== null &&
+      !Array.isArray(input) &&
+      Object.values(input).every((value) => v.is(schema, value)),
+  );
+
+const SERVICE_DATA = v.object({
+  /** The Consul service ID, which is unique only per machine. */
+  id: v.string(),
+  tags: v.pipe(v.array(v.string()), v.readonly()),
+  /** Names of the catalog tags that were sent as `Meta`. */
+  meta: v.pipe(v.array(v.string()), v.readonly()),
+  /** Absent if the registration had none, which means 1 and 1. */
+  weights: v.optional(v.object({ Passing: v.number(), Warning: v.number() })),
+  taggedAddresses: v.optional(recordOf(v.object({ Address: v.string(), Port: v.number() }))),
+  enableTagOverride: v.optional(v.boolean()),
+  /** Set if the registration had no `Address`, so the instance has the address of its node. */
+  usesNodeAddress: v.optional(v.boolean()),
+  /** The node as given to /v1/catalog/register. Absent for a registration with the agent API. */
+  node: v.optional(
+    v.object({
+      name: v.string(),
+      address: v.string(),
+      id: v.optional(v.string()),
+      meta: v.optional(recordOf(v.string())),
+      taggedAddresses: v.optional(recordOf(v.string())),
+    }),
+  ),
+});
+
+export type ConsulServiceData = v.InferOutput<typeof SERVICE_DATA>;
+
+const CHECK_DATA = v.object({ name: v.string(), notes: v.string() });
+
+/** The descriptive fields of a Consul check. Its `CheckID` is the id of the check itself. */
+export type ConsulCheckData = v.InferOutput<typeof CHECK_DATA>;
+
+function parseData<Data>(schema: v.GenericSchema<Data>, json: string): Data | undefined {
+  try {
+    return v.parse(schema, JSON.parse(json));
+  } catch {
+    return undefined;
+  }
+}
+
+const parseServiceData = memoizeWeak(({ json }: ProtocolData) => ({
+  data: parseData(SERVICE_DATA, json),
+}));
+
+/** Returns undefined if the instance has no Consul data, or if the data is malformed. */
+export function getConsulServiceData({
+  extension,
+}: Pick<Instance, 'extension'>): ConsulServiceData | undefined {
+  const protocolData = extension?.protocolData;
+  return protocolData?.protocol === 'consul' ? parseServiceData(protocolData).data : undefined;
+}
+
+export function encodeConsulServiceData(data: ConsulServiceData): ProtocolData {
+  return { protocol: 'consul', json: JSON.stringify(data) };
+}
+
+/** Returns undefined if the check was not defined through Consul's API. */
+export function getConsulCheckData(
+  { extension }: Pick<Instance, 'extension'>,
+  checkId: string,
+): ConsulCheckData | undefined {
+  const definition = extension?.definitions.get(checkId);
+  return definition && parseData(CHECK_DATA, definition.protocolData);
+}
+
+/** Encodes the value of `CheckDefinition.protocolData`. */
+export function encodeConsulCheckData(data: ConsulCheckData): string {
+  return JSON.stringify(data);
+}
+
+/**
+ * Converts Consul's tags and `Meta` to catalog tags. For other clients, "version=2" becomes a tag
+ * with a value. `Meta` wins over a tag of the same name.
+ */
+export function toInstanceTags(
+  tags: readonly string[],
+  meta: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const pairs = tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
+  return { ...Object.fromEntries(pairs), ...meta };
+}
 
 /** The reserved tag that holds `ConsulMetadata` as JSON. It is hidden from Consul clients. */
 export const CONSUL_METADATA_TAG = 'consul';
@@ -115,8 +208,10 @@ export function toCatalogTags(
   metadata: ConsulMetadata,
   meta: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const tags = metadata.tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
-  return { ...Object.fromEntries(tags), ...meta, [CONSUL_METADATA_TAG]: JSON.stringify(metadata) };
+  return {
+    ...toInstanceTags(metadata.tags, meta),
+    [CONSUL_METADATA_TAG]: JSON.stringify(metadata),
+  };
 }
 
 /**
