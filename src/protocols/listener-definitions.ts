@@ -76,18 +76,10 @@ const MAX_SESSION_TIMEOUT: ListenerSetting = {
   },
 };
 
-const IP_RANGES_VALIDATION = {
+export const IP_RANGES_VALIDATION = {
   rule: 'must be IP addresses or CIDR ranges, such as 10.0.0.0/8,::1',
   isValid: (text: string) =>
     text.split(',').every((range) => parseIpRange(range.trim()) !== undefined),
-};
-
-const CONSUL_CHECKS: ListenerSetting = {
-  name: 'checks',
-  value: 'ranges',
-  purpose:
-    'addresses that members may probe for HTTP and TCP checks, such as 10.0.0.0/8 (default: none)',
-  ...IP_RANGES_VALIDATION,
 };
 
 const DNS_SETTINGS: readonly ListenerSetting[] = [
@@ -142,7 +134,6 @@ export const LISTENERS: readonly ListenerDefinition[] = [
     port: 8500,
     purpose: 'port for the Consul HTTP API',
     clientDescription: 'Consul clients',
-    settings: [CONSUL_CHECKS],
     load: async () => (await import('./consul/server.js')).startConsulServer,
   },
   {

@@ -177,6 +177,8 @@ export interface MemberConfig {
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts?: readonly string[] | undefined;
+  /** Comma-separated IP ranges that the member may probe for health checks. Default: none. */
+  readonly checkNetworks?: string | undefined;
   /** Maximum number of concurrent client connections. Defaults to CONNECTIONS_MAX. */
   readonly maxConnections?: number;
   readonly tuning?: Partial<Tuning>;
@@ -486,6 +488,7 @@ async function startProtocolServers(
     diagnostics: selfCheck,
     time,
     allowedHosts: config.allowedHosts,
+    checkNetworks: config.checkNetworks,
   };
   const servers: ProtocolServer[] = [];
   for (const [i, { open, listen, settings, enabledProtocols }] of config.protocols.entries()) {

@@ -43,6 +43,8 @@ export interface ProtocolContext {
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts?: readonly string[] | undefined;
+  /** Comma-separated IP ranges that the member may probe for health checks. Default: none. */
+  readonly checkNetworks?: string | undefined;
   /** TLS settings for client connections. If omitted, clients connect in plaintext. */
   readonly tls?: ProtocolTlsConfig | undefined;
   /**

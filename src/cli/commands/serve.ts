@@ -91,6 +91,10 @@ export function addMemberFlags(command: Command): Command {
       'serve /metrics without authentication, even when access rules are enforced',
     )
     .option(
+      '--consul-checks <ranges>',
+      'addresses that this member may probe for health checks, such as 10.0.0.0/8; set it on every member (default: none)',
+    )
+    .option(
       '--allowed-hosts <names>',
       'additional Host names allowed for HTTP clients without a token or TLS',
     )

@@ -12,6 +12,7 @@ import { matchesStoredSpec, type TtlCaller } from '../../api/ttl-registration.js
 import type { CatalogState } from '../../catalog/catalog-reader.js';
 import { decodeSpec, instancePath, servicePath } from '../../codec/instance.js';
 import type { Messages } from '../../gen/index.js';
+import type { CheckAllowlist } from '../../health/allowlist.js';
 import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
@@ -28,7 +29,6 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { jsonResponse } from './catalog-endpoints.js';
-import type { CheckAllowlist } from './check-allowlist.js';
 import { toAgentCheck, toConsulService } from './json-entries.js';
 import { CONSUL_REGISTERED_MAX } from './limits.js';
 import {

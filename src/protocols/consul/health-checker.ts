@@ -13,10 +13,11 @@ import { request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { connect, isIP } from 'node:net';
 import type { CatalogState } from '../../catalog/catalog-reader.js';
+import type { CheckAllowlist } from '../../health/allowlist.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { Instance } from '../../model/instance.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
-import { type CheckAllowlist, getHostname, parseTargetUrl } from './check-allowlist.js';
+import { getHostname, parseTargetUrl } from './check-allowlist.js';
 import {
   CONSUL_CHECK_INTERVAL_MS_MAX,
   CONSUL_CHECK_INTERVAL_MS_MIN,

@@ -3,9 +3,10 @@
  * means unset, and unknown fields are ignored.
  */
 import { validateTagNames } from '../../catalog/reserved-tags.js';
+import type { CheckAllowlist } from '../../health/allowlist.js';
 import { parseDuration } from '../../lib/duration.js';
 import { invalidArgument } from '../../model/errors.js';
-import { type CheckAllowlist, validateCheckTarget } from './check-allowlist.js';
+import { validateCheckTarget } from './check-allowlist.js';
 import {
   CONSUL_CHECK_INTERVAL_MS_MAX,
   CONSUL_CHECK_INTERVAL_MS_MIN,

@@ -3,13 +3,13 @@
  * use the Rollcall catalog without changes.
  */
 
+import { CheckAllowlist } from '../../health/allowlist.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type CompatApi, type CompatRoute, createErrorMapper } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
 import { agentRoutes } from './agent-endpoints.js';
 import { CATALOG_ROUTES } from './catalog-endpoints.js';
-import { CheckAllowlist } from './check-allowlist.js';
 import { ConsulHealthChecker } from './health-checker.js';
 import { KV_ROUTES } from './kv/routes.js';
 import { toPrincipal } from './query-options.js';
@@ -57,5 +57,5 @@ const consulApi = (allowlist: CheckAllowlist): CompatApi => ({
 });
 
 export function startConsulServer(context: ProtocolContext): Promise<ProtocolServer> {
-  return startCompatServer(context, consulApi(new CheckAllowlist(context.settings?.checks)));
+  return startCompatServer(context, consulApi(new CheckAllowlist(context.checkNetworks)));
 }

@@ -3,9 +3,9 @@
  * required permission.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CheckAllowlist } from '../../../src/health/allowlist.js';
 import { agentRoutes } from '../../../src/protocols/consul/agent-endpoints.js';
 import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog-endpoints.js';
-import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
 import { KV_ROUTES } from '../../../src/protocols/consul/kv/routes.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';

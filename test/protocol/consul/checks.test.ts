@@ -3,7 +3,7 @@
  * only where an operator allows them, and cannot be abused for server-side request forgery.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
+import { CheckAllowlist } from '../../../src/health/allowlist.js';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';

@@ -25,7 +25,7 @@ const STEP_MS = 100;
 const ADAPTERS = {
   grpc: (context) => startGrpcServer(context),
   http: startHttpServer,
-  consul: (context) => startConsulServer({ ...context, settings: { checks: '127.0.0.1' } }),
+  consul: startConsulServer,
   eureka: startEurekaServer,
   zookeeper: startZooKeeperServer,
 } satisfies Record<string, ProtocolServerFactory>;
@@ -45,6 +45,7 @@ export async function startMembers(size: number) {
   const members = await Promise.all(
     initialMembers.map(({ name, peerAddress }) =>
       startMember({
+        checkNetworks: '127.0.0.1',
         name,
         dataDir: join(directory, name),
         initialMembers,

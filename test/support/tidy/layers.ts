@@ -60,6 +60,13 @@ const SERVICE_INTERFACES = [
   'server/protocol-adapter.ts',
   'server/metrics/metrics.ts',
 ];
+/** The pure files of `health`, with which a protocol adapter validates and defines checks. */
+const HEALTH_RULES = [
+  'health/allowlist.ts',
+  'health/check-output.ts',
+  'health/probe-target.ts',
+  'health/probe-ttl.ts',
+];
 /**
  * Default import rules for every protocol adapter directory, whether or not it has its own entry in
  * the table.
@@ -74,6 +81,7 @@ const ADAPTER_RULES = {
     'rpc',
     'gen',
     'lib/time',
+    ...HEALTH_RULES,
     'protocols/client-listener.ts',
     'protocols/tls-mux.ts',
     'protocols/request-scheduler.ts',
@@ -198,6 +206,7 @@ export const LAYERS: readonly Layer[] = [
     imports: [...SERVER_PARTS, 'lib/fs'],
     packages: ['prom-client', 'node:'],
   },
+  ...HEALTH_RULES.map((folder) => ({ folder, imports: ['model'], isPure: true })),
   { folder: 'lifecycle', imports: ['model', 'lib/time'], packages: ['node:'] },
   {
     folder: 'api',

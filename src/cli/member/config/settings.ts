@@ -14,6 +14,7 @@ import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../lib/net
 import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
 import { CONNECTIONS_MAX } from '../../../model/limits.js';
 import {
+  IP_RANGES_VALIDATION,
   LISTENERS,
   type ListenerDefinition,
   OPTIONAL_LISTENERS,
@@ -66,6 +67,7 @@ export interface MemberOptions {
   readonly isMetricsOpen: boolean;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts: readonly string[] | undefined;
+  readonly checkNetworks: string | undefined;
   /** Maximum number of concurrent client connections. */
   readonly maxConnections: number;
   /** Schedule for automatic backups. Undefined disables them. */
@@ -169,6 +171,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
     ),
     v.transform(splitList),
   ),
+  'consul-checks': stringSchema(IP_RANGES_VALIDATION.isValid, IP_RANGES_VALIDATION.rule),
   'max-connections': integerUpTo(1_000_000),
   'backup-dir': DIRECTORY_SCHEMA,
   'backup-every': stringSchema(
@@ -190,6 +193,7 @@ interface Settings extends PeerAuthSettings {
   readonly insecure: boolean;
   readonly 'open-metrics': boolean;
   readonly 'allowed-hosts': readonly string[] | undefined;
+  readonly 'consul-checks': string | undefined;
   readonly 'tls-dir': string | undefined;
   readonly 'max-connections': number;
   /** Directory for automatic backups. Undefined disables them. */
@@ -458,6 +462,7 @@ function toMemberOptions(
     exposed: findUnprotectedListeners(settings, listeners).map(({ name }) => name),
     isMetricsOpen: settings['open-metrics'],
     allowedHosts: settings['allowed-hosts'],
+    checkNetworks: settings['consul-checks'],
     maxConnections: settings['max-connections'],
     backups: toBackupPlan(settings),
     logLevel: settings['log-level'],

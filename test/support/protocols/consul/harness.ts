@@ -3,7 +3,6 @@
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
-import type { ProtocolServerFactory } from '../../../../src/server/protocol-adapter.js';
 import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 
@@ -41,9 +40,10 @@ export class ConsulHarness {
     readonly checks?: string;
     readonly time?: Time;
   } = {}): Promise<ConsulHarness> {
-    const open: ProtocolServerFactory = (context) =>
-      startConsulServer({ ...context, settings: { checks } });
-    return new ConsulHarness(await Harness.start({ extraListeners: [open], clientAddress, time }));
+    const options = { clientAddress, time, checkNetworks: checks };
+    return new ConsulHarness(
+      await Harness.start({ ...options, extraListeners: [startConsulServer] }),
+    );
   }
 
   async stop(): Promise<void> {

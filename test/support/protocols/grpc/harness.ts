@@ -56,6 +56,8 @@ export class Harness {
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
       readonly extraListeners?: readonly ProtocolServerFactory[];
+      /** The IP ranges that the member may probe for health checks. */
+      readonly checkNetworks?: string | undefined;
       /** The client address that the member advertises. */
       readonly clientAddress?: string;
       /** Defaults to a fast-forward clock. Pass `systemTime` for the system clock. */
@@ -73,6 +75,7 @@ export class Harness {
       httpAddress: '127.0.0.1:3',
       logger: NOOP_LOGGER,
       time,
+      checkNetworks: options.checkNetworks,
       protocols: [
         { listen: '127.0.0.1:0', open: (context) => startGrpcServer(context, options.keepalive) },
         ...(options.extraListeners ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
