@@ -9,6 +9,7 @@ import { SharedTicker } from '../../api/shared-ticker.js';
 import { parseDuration } from '../../lib/duration.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { ProtocolContext } from '../../server/protocol-adapter.js';
+import { DATACENTER } from '../consul/json-entries.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
   type DnsClient,
@@ -26,7 +27,6 @@ import { writeErrorResponse, writeResponse } from './wire/response-writer.js';
 import { Zone } from './zone.js';
 
 export const DEFAULT_ZONE = 'rollcall.internal';
-const CONSUL_ZONE = 'service.consul';
 const DEFAULT_TTL_MS = 1_000;
 const SWEEP_MS = 60_000;
 
@@ -76,13 +76,13 @@ export class DnsHandler {
     this.#stopSweeping = ticker.add(SWEEP_MS, () => serviceCache.sweep());
     this.#serviceIndex = new WatchedServiceIndex(context);
     this.clientLimiter = new DnsClientLimiter(parseIpRanges(settings.from ?? PRIVATE_RANGES) ?? []);
-    const configuredZone = (settings.zone ?? DEFAULT_ZONE).toLowerCase();
     this.#zone = new Zone({
       service,
       catalogCache: this.#catalogCache,
       serviceCache,
       serviceIndex: this.#serviceIndex,
-      zones: enabledProtocols.includes('consul') ? [configuredZone, CONSUL_ZONE] : [configuredZone],
+      zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
+      consulDatacenter: enabledProtocols.includes('consul') ? DATACENTER : undefined,
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),
     });
   }

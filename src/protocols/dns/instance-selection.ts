@@ -3,9 +3,11 @@ import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js'
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
+import { getConsulServiceData } from '../consul/metadata.js';
 
 export interface Target {
-  readonly address: IpAddress;
+  /** An IP address, or a host name that the client resolves itself. */
+  readonly host: IpAddress | string;
   readonly port: number;
   /**
    * The SRV record weight. It is multiplied by 256, because HAProxy divides SRV weights by 256 to
@@ -16,6 +18,8 @@ export interface Target {
 
 const WEIGHT_STEP = 256;
 const WEIGHT_MAX = 255;
+/** Matches a host name that fits into a DNS record, with an optional final dot. */
+const HOST_NAME = /^(?=.{1,253}$)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/;
 
 /** The weight format for A and AAAA records, which carry no weights. */
 export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
@@ -35,7 +39,8 @@ export function selectEndpoints(
 /**
  * Returns the instances that match the selector label of a DNS name. "first" and "primary" each
  * select one healthy instance, never one that has timed out, because clients rely on that single
- * instance.
+ * instance. Both are also ordinary tags, such as Patroni's "primary": then they select all healthy
+ * instances with the tag.
  */
 function filterBySelector(
   instances: readonly Instance[],
@@ -43,15 +48,20 @@ function filterBySelector(
   split: Split | undefined,
 ): readonly Instance[] {
   if (selector === '') return instances;
-  if (selector === 'first')
-    return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
-  if (selector !== 'primary') return instances.filter((instance) => hasTag(instance, selector));
-  // If several instances are tagged as primary, choose the most recently updated one, because a
-  // former primary may not know yet that it has lost the role.
-  const [firstPrimary, ...otherPrimaries] = instances.filter(
-    (instance) => isHealthy(instance) && instance.tags.role === 'primary',
-  );
-  if (firstPrimary === undefined) return [];
+  const tagged = instances.filter((instance) => hasTag(instance, selector));
+  if (selector === 'primary') return selectPrimary(tagged.filter(isHealthy));
+  if (selector !== 'first') return tagged;
+  if (tagged.length > 0) return tagged.filter(isHealthy);
+  return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
+}
+
+/**
+ * If several instances have `role=primary`, chooses the most recently updated one, because a former
+ * primary may not know yet that it has lost the role.
+ */
+function selectPrimary(tagged: readonly Instance[]): readonly Instance[] {
+  const [firstPrimary, ...otherPrimaries] = tagged.filter(({ tags }) => tags.role === 'primary');
+  if (firstPrimary === undefined) return tagged;
   return [
     otherPrimaries.reduce(
       (newestPrimary, instance) =>
@@ -63,10 +73,13 @@ function filterBySelector(
 
 /**
  * Returns whether the selector matches a tag: "canary" for a tag without a value, "version-8" or
- * "version=8" for a tag with one, and "replica" for a role.
+ * "version=8" for a tag with one, and "replica" for a role. Consul's tags are a list, so they can
+ * also have several values for one name.
  */
-function hasTag({ tags }: Instance, selector: string): boolean {
-  return Object.entries(tags).some(([name, value]) => {
+function hasTag(instance: Instance, selector: string): boolean {
+  if (getConsulServiceData(instance)?.tags.some((tag) => tag.toLowerCase() === selector))
+    return true;
+  return Object.entries(instance.tags).some(([name, value]) => {
     const texts = value === '' ? [name] : [`${name}=${value}`, `${name}-${value}`];
     if (name === 'role') texts.push(value);
     return texts.some((text) => text.toLowerCase() === selector);
@@ -74,15 +87,13 @@ function hasTag({ tags }: Instance, selector: string): boolean {
 }
 
 /** Scales the effective weights of endpoints to those of SRV records. */
-export function toSrvTargets(
-  instances: readonly Instance[],
-  resolveHost: (host: string) => readonly IpAddress[] = parseHostAddresses,
-): readonly Target[] {
+export function toSrvTargets(instances: readonly Instance[]): readonly Target[] {
   const highestWeight = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
   const scale = WEIGHT_STEP * (highestWeight > WEIGHT_MAX ? WEIGHT_MAX / highestWeight : 1);
-  return instances.flatMap(({ address: host, port, weight }) => {
-    const srvWeight = Math.max(1, Math.round(weight * scale));
-    return resolveHost(host).map((address) => ({ address, port, weight: srvWeight }));
+  return instances.flatMap(({ address, port, weight }) => {
+    const host = parseIp(address) ?? HOST_NAME.exec(address)?.[0].replace(/\.$/, '');
+    if (host === undefined) return [];
+    return [{ host, port, weight: Math.max(1, Math.round(weight * scale)) }];
   });
 }
 

@@ -38,21 +38,19 @@ import {
   type ResourceRecord,
   writeReply,
 } from './wire/record-encoder.js';
+import { type LocatedName, locateName, type ZoneNames } from './zone-names.js';
 
-export interface ZoneOptions {
+export interface ZoneOptions extends ZoneNames {
   readonly service: Service;
   readonly catalogCache: CatalogCache;
   readonly serviceCache: DnsServiceCache;
   readonly serviceIndex: WatchedServiceIndex;
-  /** The lowercase zone names. A name resolves the same way in each of them. */
-  readonly zones: readonly string[];
   /** The TTL of records, in seconds. */
   readonly ttl: number;
 }
 
-interface QueryContext {
+interface QueryContext extends Pick<LocatedName, 'zone' | 'addressDomain'> {
   readonly question: DnsQuestion;
-  readonly zone: string;
   /** Maximum size of the whole response message. */
   readonly bytesMax: number;
 }
@@ -99,11 +97,14 @@ export class Zone {
   ): Promise<Reply | Rcode> {
     const { principal } = client;
     const { name } = question;
-    const { zones, service: member } = this.#options;
-    const zone = zones.find((candidate) => name === candidate || name.endsWith(`.${candidate}`));
-    if (zone === undefined) return RCODE.refused;
-    const context = { question, zone, bytesMax };
-    const relativeName = name.slice(0, Math.max(0, name.length - zone.length - 1));
+    const { service: member } = this.#options;
+    const locatedName = locateName(name, this.#options);
+    if (locatedName === undefined) return RCODE.refused;
+    // Consul responds like this, so that clients do not take the service for empty.
+    if (locatedName === 'unknownDatacenter') return RCODE.failed;
+    const { zone, addressDomain, relativeName } = locatedName;
+    const context = { question, zone, addressDomain, bytesMax };
+    if (relativeName === undefined) return this.#write(context, this.#nxdomain(zone));
     let parsedName = this.#resolve(relativeName, principal);
     if (parsedName === 'denied') {
       // The client may have just been granted a role through another member, so catch up and check
@@ -136,7 +137,9 @@ export class Zone {
     const { serviceIndex, service: member } = this.#options;
     const mayRead = (service: string) =>
       member.access.allows(identities, 'read', servicePath(service));
-    const parsedName = parseName(name, serviceIndex.filter(mayRead));
+    const isVisible = (service: string) =>
+      mayRead(service) && member.access.isVisibleByAcl(identities, servicePath(service));
+    const parsedName = parseName(name, serviceIndex.filter(isVisible));
     if (parsedName !== undefined) return parsedName;
     // If the name refers to a service that the client may read (`web` for `_web._tcp` or
     // `canary.web`), report it as nonexistent rather than denied, even though that service is not
@@ -176,27 +179,28 @@ export class Zone {
     );
   }
 
-  #write({ question, bytesMax }: Omit<QueryContext, 'zone'>, content: ReplyContent): Reply {
+  #write({ question, bytesMax }: QueryContext, content: ReplyContent): Reply {
     const nameBytes = question.end - HEADER_BYTES - 4;
     return writeReply(content, { nameBytes, bytesMax, ttl: this.#options.ttl });
   }
 
   #instanceContent(
     instances: readonly Instance[],
-    { question: { type }, zone }: QueryContext,
+    { question: { type }, zone, addressDomain }: QueryContext,
   ): ReplyContent {
     if (instances.length === 0) return this.#nxdomain(zone);
-    const targets = toSrvTargets(instances);
-    const addresses = uniqueAddresses(targets.map(({ address }) => address));
+    const addresses = uniqueAddresses(
+      instances.flatMap(({ address }) => parseHostAddresses(address)),
+    );
     if (type !== TYPE.SRV)
       return this.#successContent(toAddressRecords(addresses, type), zone, true);
-    const answers = targets.map(({ address, port, weight }) => {
-      const target = formatAddressName(address, zone);
+    const answers = toSrvTargets(instances).map(({ host, port, weight }) => {
+      const target = typeof host === 'string' ? host : formatAddressName(host, addressDomain);
       return { data: { type: 'service', weight, port, target } as const };
     });
     const additionalRecords = addresses.map((address) => {
       return {
-        owner: formatAddressName(address, zone),
+        owner: formatAddressName(address, addressDomain),
         data: { type: 'address', address } as const,
       };
     });

@@ -120,7 +120,9 @@ test('SRV weights are scaled by 256 for HAProxy, capped at 16 bits, and never al
   expect(weights(1e9, 1e-9)).toEqual([65_280, 1]);
 });
 
-test('an instance registered with a host name has no DNS address record', () => {
-  const targets = toSrvTargets([instance({ address: 'db.example' }), instance({ address: '::1' })]);
-  expect(targets.map(({ address }) => address.length)).toEqual([16]);
+test('a host name is the SRV target of its instance, unless it does not fit into a DNS record', () => {
+  const tooLong = Array(5).fill('a'.repeat(60)).join('.');
+  const addresses = ['db.example', 'db.example.', '10.0.0.1', 'a..b', 'a'.repeat(64), tooLong];
+  const targets = toSrvTargets(addresses.map((address) => instance({ address })));
+  expect(targets.map(({ host }) => host)).toEqual(['db.example', 'db.example', [10, 0, 0, 1]]);
 });
