@@ -4,7 +4,7 @@ import { invalidArgument } from '../../model/errors.js';
 import { NO_INDEX } from '../../model/id-types.js';
 import { ROOT } from '../../model/path.js';
 import type { Service } from '../../server/member-api.js';
-import type { CompatDeps, CompatRoute } from '../http-common/compat-api.js';
+import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 
 function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {
   if (query.has('stale') && query.has('consistent'))
@@ -48,12 +48,29 @@ export function withConsistency(handle: CompatRoute['handle']): CompatRoute['han
   return async (request, deps) => {
     const isConsistent = parseConsistency(request.query) === 'consistent';
     if (isConsistent) await confirmLeader(deps);
-    const response = await handle(request, deps);
+    const response = await handle(isConsistent ? withLeaderWatch(request, deps) : request, deps);
     // The leader may have been lost while a blocking query waited.
     if (isConsistent && request.query.has('index')) await confirmLeader(deps);
     const leaderHeaders = toLeaderHeaders(getLeaderContact(deps.service));
     return { ...response, headers: { ...response.headers, ...leaderHeaders } };
   };
+}
+
+/** Returns the request with a `longPoll` that also stops waiting when the member loses its leader. */
+function withLeaderWatch(request: CompatRequest, { withClient }: CompatDeps): CompatRequest {
+  const longPoll: CompatRequest['longPoll'] = (task) =>
+    request.longPoll((signal) =>
+      withClient({ identities: [LOCAL_MEMBER_IDENTITY] }, async (client) => {
+        const leaderLost = new AbortController();
+        client.observe(({ type }) => {
+          if (type === 'stale') leaderLost.abort();
+        });
+        // Only a client with a watch is notified.
+        await client.send({ type: 'watch', watch: 0, path: ROOT, scope: 'node', start: 'now' });
+        return task(AbortSignal.any([signal, leaderLost.signal]));
+      }),
+    );
+  return { ...request, longPoll };
 }
 
 /** Makes a linearizable read as a barrier. Rejects if no leader has a quorum. */
