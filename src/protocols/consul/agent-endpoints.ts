@@ -29,14 +29,14 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { jsonResponse } from './catalog-endpoints.js';
-import { toAgentCheck, toConsulService } from './json-entries.js';
+import { toAgentChecks } from './check-entries.js';
+import { toConsulService } from './json-entries.js';
 import { CONSUL_REGISTERED_MAX } from './limits.js';
 import {
   CONSUL_METADATA_TAG,
   delegatedChecks,
   getConsulMetadata,
   toCatalogId,
-  toConsulWeight,
   withConsulMetadata,
 } from './metadata.js';
 import { toPrincipal } from './query-options.js';
@@ -441,12 +441,12 @@ async function setNodeMaintenance(
 
 async function listServices(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const instances = await findVisibleInstances(request, deps);
-  const entries = instances.map((instance) => toConsulService(instance, toConsulWeight(instance)));
+  const entries = instances.map(toConsulService);
   return jsonResponse(Object.fromEntries(entries.map((service) => [service.ID, service])));
 }
 
 async function listChecks(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const entries = (await findVisibleInstances(request, deps)).map(toAgentCheck);
+  const entries = (await findVisibleInstances(request, deps)).flatMap(toAgentChecks);
   return jsonResponse(Object.fromEntries(entries.map((check) => [check.CheckID, check])));
 }
 

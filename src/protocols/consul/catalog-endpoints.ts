@@ -4,6 +4,7 @@
  * the revision in its own index header.
  */
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import type { Time } from '../../lib/environment.js';
 import { extractHost, formatHostPort } from '../../lib/net/address.js';
 import type {
   CompatDeps,
@@ -12,15 +13,31 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { withConsistency } from './consistency.js';
+import { rejectFilter } from './filter/filter.js';
+import {
+  CATALOG_ENTRY_SELECTORS,
+  CHECK_SELECTORS,
+  type FieldType,
+  HEALTH_ENTRY_SELECTORS,
+  NODE_SELECTORS,
+  SERVICE_SELECTORS,
+} from './filter/selectors.js';
 import { DATACENTER } from './json-entries.js';
 import {
   checksBody,
   type Endpoint,
+  nodeBody,
   nodesBody,
   serviceBody,
+  serviceChecksBody,
   servicesBody,
 } from './list-responses.js';
-import { parseFilter, parseWaitOptions, toPrincipal } from './query-options.js';
+import {
+  parseInstanceSelection,
+  parseSelection,
+  parseWaitOptions,
+  toPrincipal,
+} from './query-options.js';
 
 /** Consul's server RPC port. Clients only display it and never connect to it. */
 const SERVER_PORT = 8300;
@@ -29,13 +46,6 @@ export const JSON_TYPE = { 'content-type': 'application/json' };
 
 export function jsonResponse(value: unknown): CompatResponse {
   return { headers: JSON_TYPE, body: `${JSON.stringify(value)}\n` };
-}
-
-function indexedResponse(
-  body: Buffer,
-  { lastChangeRevision }: { readonly lastChangeRevision: number },
-): CompatResponse {
-  return { headers: { ...JSON_TYPE, 'x-consul-index': String(lastChangeRevision) }, body };
 }
 
 async function readService(
@@ -61,41 +71,102 @@ async function readCatalog(
   );
 }
 
-function createInstancesHandler(endpoint: Endpoint): CompatRoute['handle'] {
-  return async (request, deps) => {
-    const filter = parseFilter(request.query);
-    const serviceState = await readService(request, deps);
-    return indexedResponse(
-      await serviceBody(serviceState, { ...filter, endpoint }, deps.time),
-      serviceState,
-    );
-  };
+type Handler = CompatRoute['handle'];
+
+/**
+ * Creates the handler of a list endpoint. The query is parsed first, so that an invalid one fails
+ * without waiting for a change.
+ */
+function createListHandler<State extends { readonly lastChangeRevision: number }, Query>(
+  parse: (request: CompatRequest) => Query,
+  read: (request: CompatRequest, deps: CompatDeps) => Promise<State>,
+  encode: (state: State, query: Query, time: Time) => Promise<Buffer>,
+): Handler {
+  return withConsistency(async (request, deps) => {
+    const query = parse(request);
+    const state = await read(request, deps);
+    const headers = { ...JSON_TYPE, 'x-consul-index': String(state.lastChangeRevision) };
+    return { headers, body: await encode(state, query, deps.time) };
+  });
 }
 
-async function listServices(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const catalog = await readCatalog(request, deps);
-  return indexedResponse(await servicesBody(catalog, deps.time), catalog);
+function createInstancesHandler(endpoint: Endpoint, selectors: FieldType): Handler {
+  return createListHandler(
+    ({ query }) => ({ ...parseInstanceSelection(query, selectors), endpoint }),
+    readService,
+    serviceBody,
+  );
 }
 
-async function listChecks(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const catalog = await readCatalog(request, deps);
-  return indexedResponse(await checksBody(catalog, request.pathParams.state!, deps.time), catalog);
+function parseNodeQuery({ query, pathParams }: CompatRequest, selectors: FieldType) {
+  rejectFilter(query, ['node-meta']);
+  return { ...parseSelection(query, selectors), node: pathParams.node! };
 }
 
-async function listNodes(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const catalog = await readCatalog(request, deps);
-  return indexedResponse(await nodesBody(catalog, deps.time), catalog);
+function createNodeHandler(format: 'map' | 'list'): Handler {
+  return createListHandler(
+    (request) => ({ ...parseNodeQuery(request, SERVICE_SELECTORS), format }),
+    readCatalog,
+    nodeBody,
+  );
+}
+
+const LIST_HANDLERS: Readonly<Record<string, Handler>> = {
+  '/v1/catalog/node/:node': createNodeHandler('map'),
+  '/v1/catalog/node-services/:node': createNodeHandler('list'),
+  '/v1/catalog/nodes': createListHandler(
+    ({ query }) => parseSelection(query, NODE_SELECTORS),
+    readCatalog,
+    nodesBody,
+  ),
+  '/v1/catalog/service/:name': createInstancesHandler('catalog', CATALOG_ENTRY_SELECTORS),
+  '/v1/catalog/services': createListHandler(
+    ({ query }) => parseSelection(query, CATALOG_ENTRY_SELECTORS),
+    readCatalog,
+    servicesBody,
+  ),
+  '/v1/health/checks/:name': createListHandler(
+    ({ query }) => parseSelection(query, CHECK_SELECTORS),
+    readService,
+    serviceChecksBody,
+  ),
+  '/v1/health/node/:node': createListHandler(
+    (request) => ({ ...parseNodeQuery(request, CHECK_SELECTORS), state: 'any' }),
+    readCatalog,
+    checksBody,
+  ),
+  '/v1/health/service/:name': createInstancesHandler('health', HEALTH_ENTRY_SELECTORS),
+  '/v1/health/state/:state': createListHandler(
+    ({ query, pathParams }) => ({
+      ...parseSelection(query, CHECK_SELECTORS),
+      state: pathParams.state!,
+    }),
+    readCatalog,
+    checksBody,
+  ),
+};
+
+function toServerAddress(peerAddress: string): string {
+  return formatHostPort(extractHost(peerAddress), SERVER_PORT);
 }
 
 /** Returns the leader's address, or an empty string while there is no leader. */
-function getLeader(_: CompatRequest, { service }: CompatDeps): CompatResponse {
+function getLeader({ service }: CompatDeps): string {
   const { leader: name } = service.status();
   const leaderMember = service.members().find(({ status }) => status.name === name);
-  return jsonResponse(
-    leaderMember === undefined
-      ? ''
-      : formatHostPort(extractHost(leaderMember.status.peerAddress), SERVER_PORT),
-  );
+  return leaderMember === undefined ? '' : toServerAddress(leaderMember.status.peerAddress);
+}
+
+function getPeers({ service }: CompatDeps): readonly string[] {
+  return service.members().map(({ status }) => toServerAddress(status.peerAddress));
+}
+
+function createStatusRoute(path: string, read: (deps: CompatDeps) => unknown): CompatRoute {
+  const handle: Handler = ({ query }, deps) => {
+    rejectFilter(query);
+    return jsonResponse(read(deps));
+  };
+  return { verb: 'GET', path, handle };
 }
 
 function getAgentSelf(_: CompatRequest, { service }: CompatDeps): CompatResponse {
@@ -110,26 +181,14 @@ function getAgentSelf(_: CompatRequest, { service }: CompatDeps): CompatResponse
 
 export const CATALOG_ROUTES: readonly CompatRoute[] = [
   { verb: 'GET', path: '/v1/agent/self', handle: getAgentSelf },
-  { verb: 'GET', path: '/v1/catalog/nodes', handle: withConsistency(listNodes) },
-  {
-    verb: 'GET',
-    path: '/v1/catalog/service/:name',
-    handle: withConsistency(createInstancesHandler('catalog')),
-  },
-  { verb: 'GET', path: '/v1/catalog/services', handle: withConsistency(listServices) },
-  {
-    verb: 'GET',
-    path: '/v1/health/service/:name',
-    handle: withConsistency(createInstancesHandler('health')),
-  },
-  { verb: 'GET', path: '/v1/health/state/:state', handle: withConsistency(listChecks) },
+  ...Object.entries(LIST_HANDLERS).map(([path, handle]) => ({
+    verb: 'GET' as const,
+    path,
+    handle,
+  })),
   // The datacenter list and leader status endpoints are public, because Consul requires no token
-  // for them and clients send none.
-  {
-    verb: 'GET',
-    path: '/v1/catalog/datacenters',
-    isPublic: true,
-    handle: () => jsonResponse([DATACENTER]),
-  },
-  { verb: 'GET', path: '/v1/status/leader', isPublic: true, handle: getLeader },
+  // for them and clients send none. The list of members needs a role, as in the native API.
+  { ...createStatusRoute('/v1/catalog/datacenters', () => [DATACENTER]), isPublic: true },
+  { ...createStatusRoute('/v1/status/leader', getLeader), isPublic: true },
+  createStatusRoute('/v1/status/peers', getPeers),
 ];

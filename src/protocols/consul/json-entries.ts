@@ -1,37 +1,33 @@
 /**
- * Converts instances to the JSON entries of Consul's catalog API. Each address is presented as its
- * own Consul node, because Rollcall knows nothing else about machines. Every field that Consul
- * clients read is included, even where Consul may omit it.
+ * Converts instances to the nodes and services of Consul's catalog API. Each address is presented
+ * as its own Consul node, because Rollcall knows nothing else about machines. Every field that
+ * Consul clients read is included, even where Consul may omit it.
  */
 import { createHash } from 'node:crypto';
 import { withoutReservedTags } from '../../catalog/reserved-tags.js';
-import { receivesTraffic } from '../../catalog/routing.js';
+import { parseIp } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { getConsulMetadata } from './metadata.js';
+import { getConsulServiceData } from './metadata.js';
 
 /** The name of the only datacenter. Clients display it as a label. */
 export const DATACENTER = 'dc1';
-
-/**
- * Consul check status. It is the only signal that tells a Consul client whether an instance may be
- * called.
- */
-export type Status = 'passing' | 'critical';
 
 /**
  * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit
  * integers, and a larger value would make them reject the whole list.
  */
 const WEIGHT_MAX = 2 ** 31 - 1;
+/** The address of a node of which only a host name is known. Clients call `Service.Address`. */
+const UNKNOWN_ADDRESS = '0.0.0.0';
 
-/** Returns the check status of an instance returned by `effectiveInstances`. */
-export function toCheckStatus(instance: Instance): Status {
-  return receivesTraffic(instance) ? 'passing' : 'critical';
+export interface ListedInstance extends Instance {
+  /** If set, the entry shows `weight` itself, not the weights of the Consul registration. */
+  readonly showsEffectiveWeight?: true;
 }
 
-/** Derives a stable, UUID-formatted Consul node ID from an address. */
-function nodeId(address: string): string {
-  const hex = createHash('sha256').update(address).digest('hex');
+/** Derives a stable, UUID-formatted Consul node ID from a node name. */
+function nodeId(name: string): string {
+  const hex = createHash('sha256').update(name).digest('hex');
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*$/, '$1-$2-$3-$4-$5');
 }
 
@@ -39,136 +35,115 @@ function nodeId(address: string): string {
  * Returns the Consul tags as they were registered. For other instances, converts { version: '2' }
  * to "version=2" and { canary: '' } to "canary".
  */
-export function toConsulTags(instance: Pick<Instance, 'tags' | 'zone'>): readonly string[] {
-  const metadata = getConsulMetadata(instance);
-  if (metadata !== undefined) return metadata.tags;
+export function toConsulTags(instance: Instance): readonly string[] {
+  const data = getConsulServiceData(instance);
+  if (data !== undefined) return data.tags;
   return Object.entries(allTags(instance)).map(([name, value]) =>
     value === '' ? name : `${name}=${value}`,
   );
 }
 
 function toConsulMeta(instance: Instance): Readonly<Record<string, string>> {
-  const metadata = getConsulMetadata(instance);
+  const data = getConsulServiceData(instance);
   const tags = allTags(instance);
-  if (metadata === undefined) return tags;
-  const names = metadata.meta.filter((name) => Object.hasOwn(tags, name));
+  if (data === undefined) return tags;
+  const names = data.meta.filter((name) => Object.hasOwn(tags, name));
   return Object.fromEntries(names.map((name) => [name, tags[name]!]));
 }
 
-function allTags({
-  tags,
-  zone,
-}: Pick<Instance, 'tags' | 'zone'>): Readonly<Record<string, string>> {
+function allTags({ tags, zone }: Instance): Readonly<Record<string, string>> {
   return { ...withoutReservedTags(tags), ...(zone !== '' && { zone }) };
 }
 
-function toConsulServiceId(instance: Instance): string {
-  return getConsulMetadata(instance)?.id ?? instance.id;
+export function toConsulServiceId(instance: Instance): string {
+  return getConsulServiceData(instance)?.id ?? instance.id;
 }
 
-export function toConsulNode(address: string) {
-  const addresses = { lan: address, wan: address };
+/** Returns the instance's IP address, or else that of the machine that registered it. */
+function findNodeAddress(instance: Instance): string | undefined {
+  const { address, extension } = instance;
+  return [getConsulServiceData(instance)?.node?.address, address, extension?.owner?.host].find(
+    (candidate) => candidate !== undefined && parseIp(candidate) !== undefined,
+  );
+}
+
+export function toNodeName(instance: Instance): string {
+  return (
+    getConsulServiceData(instance)?.node?.name ?? findNodeAddress(instance) ?? instance.address
+  );
+}
+
+export function toNodeMeta(instance: Instance): Readonly<Record<string, string>> {
+  return getConsulServiceData(instance)?.node?.meta ?? {};
+}
+
+/** `Address` is never a host name, because Micronaut resolves it while it parses the response. */
+export function toConsulNode(instance: Instance) {
+  const node = getConsulServiceData(instance)?.node;
+  const name = toNodeName(instance);
+  const address = findNodeAddress(instance) ?? UNKNOWN_ADDRESS;
   return {
-    ID: nodeId(address),
-    Node: address,
+    ID: node?.id ?? nodeId(name),
+    Node: name,
     Address: address,
     Datacenter: DATACENTER,
-    TaggedAddresses: addresses,
-    Meta: {},
+    TaggedAddresses: node?.taggedAddresses ?? { lan: address, wan: address },
+    Meta: toNodeMeta(instance),
   };
 }
 
-/**
- * Builds a Consul service entry. The default `weight` is at least 1, because Consul rejects 0 and
- * its clients divide by the weight.
- */
-export function toConsulService(
-  instance: Instance,
-  weight = Math.max(1, Math.round(instance.weight)),
-) {
+/** Returns a weight of at least 1, because Consul rejects 0 and its clients divide by it. */
+function toValidWeight(weight: number): number {
+  return Math.min(Math.max(1, Math.round(weight)), WEIGHT_MAX);
+}
+
+function toConsulWeights(instance: ListedInstance) {
+  const data = getConsulServiceData(instance);
+  // The routing rule gives an instance with a warning its full weight.
+  const { Passing, Warning } =
+    data === undefined || instance.showsEffectiveWeight
+      ? { Passing: instance.weight, Warning: instance.weight }
+      : (data.weights ?? { Passing: 1, Warning: 1 });
+  return { Passing: toValidWeight(Passing), Warning: toValidWeight(Warning) };
+}
+
+export function toConsulService(instance: ListedInstance) {
+  const data = getConsulServiceData(instance);
   return {
     ID: toConsulServiceId(instance),
     Service: instance.service,
     Tags: toConsulTags(instance),
     Meta: toConsulMeta(instance),
     Address: instance.address,
+    ...(data?.taggedAddresses !== undefined && { TaggedAddresses: data.taggedAddresses }),
     Port: instance.port,
-    EnableTagOverride: false,
-    Weights: { Passing: Math.min(weight, WEIGHT_MAX), Warning: 1 },
+    EnableTagOverride: data?.enableTagOverride ?? false,
+    Weights: toConsulWeights(instance),
     CreateIndex: instance.createRevision,
     ModifyIndex: instance.revision,
-  };
-}
-
-/**
- * Builds the Consul check for an instance returned by `effectiveInstances`. The check passes if the
- * instance receives traffic.
- */
-export function toConsulCheck(instance: Instance) {
-  return buildCheck(instance, toCheckStatus(instance));
-}
-
-/**
- * Builds the Consul check for the agent endpoints. It reflects only the instance's own state, not
- * whether routing sends it traffic.
- */
-export function toAgentCheck(instance: Instance) {
-  return buildCheck(instance, instance.state === 'UP' ? 'passing' : 'critical');
-}
-
-function buildCheck(instance: Instance, status: Status) {
-  const id = toConsulServiceId(instance);
-  return {
-    Node: instance.address,
-    CheckID: `service:${id}`,
-    Name: `Service '${instance.service}' check`,
-    Status: status,
-    Notes: instance.suspect ? 'suspect' : '',
-    Output: formatCheckOutput(instance, status),
-    ServiceID: id,
-    ServiceName: instance.service,
-    ServiceTags: toConsulTags(instance),
-    Type: 'ttl',
-    CreateIndex: instance.createRevision,
-    ModifyIndex: instance.revision,
-  };
-}
-
-function formatCheckOutput(instance: Instance, status: Status): string {
-  const { state, override, suspect, restored } = instance;
-  if (state !== 'UP') {
-    const reason = override?.reason || getConsulMetadata(instance)?.maintenance;
-    return reason ? `${state}: ${reason}` : state;
-  }
-  if (restored) return 'suspect: restored from a backup, and has not registered since';
-  if (status === 'critical') return 'no traffic: weight 0 while other instances have a weight';
-  return suspect ? 'suspect: timed out, and is served as a last resort' : '';
-}
-
-export function toHealthEntry(instance: Instance) {
-  return {
-    Node: toConsulNode(instance.address),
-    Service: toConsulService(instance),
-    Checks: [toConsulCheck(instance)],
   };
 }
 
 /**
  * Builds one entry of /v1/catalog/service/NAME, the older endpoint that has no health information.
  */
-export function toCatalogEntry(instance: Instance) {
-  const { ID, Service, Tags, Meta, Address, Port, EnableTagOverride, Weights, ...indexes } =
-    toConsulService(instance);
+export function toCatalogEntry(instance: ListedInstance) {
+  const { Meta: NodeMeta, ...node } = toConsulNode(instance);
+  const service = toConsulService(instance);
   return {
-    ...toConsulNode(instance.address),
-    ServiceID: ID,
-    ServiceName: Service,
-    ServiceTags: Tags,
-    ServiceMeta: Meta,
-    ServiceAddress: Address,
-    ServicePort: Port,
-    ServiceWeights: Weights,
-    ServiceEnableTagOverride: EnableTagOverride,
-    ...indexes,
+    ...node,
+    NodeMeta,
+    ServiceKind: '',
+    ServiceID: service.ID,
+    ServiceName: service.Service,
+    ServiceTags: service.Tags,
+    ServiceMeta: service.Meta,
+    ServiceAddress: service.Address,
+    ServiceTaggedAddresses: service.TaggedAddresses,
+    ServicePort: service.Port,
+    ServiceWeights: service.Weights,
+    ServiceEnableTagOverride: service.EnableTagOverride,
+    CreateIndex: service.CreateIndex,
+    ModifyIndex: service.ModifyIndex,
   };
 }

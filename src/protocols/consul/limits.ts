@@ -48,3 +48,10 @@ export const CONSUL_KV_NODE_OVERHEAD_BYTES = 64;
 export const CONSUL_KV_DELETE_BYTES_MAX = 600 * 1024;
 /** Maximum number of attempts of a Consul KV write that conflicts with other writes. */
 export const CONSUL_KV_ATTEMPTS_MAX = 32;
+/**
+ * Maximum length of a filter expression. It allows about a hundred typical comparisons, and bounds
+ * the work for each entry.
+ */
+export const CONSUL_FILTER_LENGTH_MAX = 4_096;
+/** Maximum nesting of parentheses and `not` in a filter expression. It bounds the recursion. */
+export const CONSUL_FILTER_DEPTH_MAX = 32;

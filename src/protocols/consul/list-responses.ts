@@ -1,110 +1,289 @@
 /**
  * Builds the response bodies of Consul's list endpoints. Each body is encoded once per revision and
- * filter, and then cached.
+ * selection, and then cached. The serializers yield a piece, if only an empty one, for each instance
+ * that they examine, so that the encoder lets the event loop run during a long list.
  */
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
-import { effectiveInstances, receivesTraffic } from '../../catalog/routing.js';
+import { effectiveInstances, route } from '../../catalog/routing.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
+import type { Split } from '../../model/split.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
+import { type ConsulCheck, isPassing, toConsulChecks } from './check-entries.js';
 import {
+  type ListedInstance,
   toCatalogEntry,
-  toCheckStatus,
-  toConsulCheck,
   toConsulNode,
+  toConsulService,
   toConsulTags,
-  toHealthEntry,
+  toNodeMeta,
+  toNodeName,
 } from './json-entries.js';
-import type { Filter } from './query-options.js';
+import { getConsulServiceData } from './metadata.js';
+import type { InstanceSelection, Selection } from './query-options.js';
 
 /**
  * Caps the instance weights computed for a traffic split at 256, because consul-template setups
  * pass them on to HAProxy, which accepts no more.
  */
 const WEIGHTS = { maxWeight: 256 };
+/** The fields of an entry that depend on routing. */
+const ROUTED_FIELDS = ['Checks', 'Service.Weights', 'ServiceWeights'];
 
-const ENTRY_TEXT = {
-  health: memoizeWeak((instance: Instance) => JSON.stringify(toHealthEntry(instance))),
-  catalog: memoizeWeak((instance: Instance) => JSON.stringify(toCatalogEntry(instance))),
-};
-const checkText = memoizeWeak((instance: Instance) => JSON.stringify(toConsulCheck(instance)));
+function toHealthEntry(instance: ListedInstance) {
+  return {
+    Node: toConsulNode(instance),
+    Service: toConsulService(instance),
+    Checks: toConsulChecks(instance),
+  };
+}
 
-export type Endpoint = keyof typeof ENTRY_TEXT;
+/** An entry is retained as an object only once a filter has needed it. */
+function memoizeEntries(toEntry: (instance: ListedInstance) => object) {
+  return {
+    getEntry: memoizeWeak(toEntry),
+    getText: memoizeWeak((instance: ListedInstance) => JSON.stringify(toEntry(instance))),
+  };
+}
+
+const ENTRIES = { health: memoizeEntries(toHealthEntry), catalog: memoizeEntries(toCatalogEntry) };
+const getChecks = memoizeWeak(toConsulChecks);
+const getCheckText = memoizeWeak((check: ConsulCheck) => JSON.stringify(check));
+
+export type Endpoint = keyof typeof ENTRIES;
 
 type Clock = Pick<Time, 'defer'>;
 type Catalog = Pick<CatalogState, 'services' | 'splits'>;
+type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
-const bodies = new BodyCache();
+const commonBodies = new BodyCache();
+/** Bodies for a filter or a node are cached apart, so that they cannot evict the common ones. */
+const narrowedBodies = new BodyCache();
+
+interface BodyKey extends Selection {
+  /** Identifies the endpoint and its other parameters. */
+  readonly variant: readonly unknown[];
+  readonly node?: string | undefined;
+}
+
+function getBody(
+  list: object,
+  { variant, filter, nodeMeta, node }: BodyKey,
+  time: Clock,
+  pieces: Iterable<string>,
+): Promise<Buffer> {
+  const isCommon = filter.key === '' && nodeMeta.length === 0 && node === undefined;
+  const key = JSON.stringify([variant, node, nodeMeta]) + filter.key;
+  return (isCommon ? commonBodies : narrowedBodies).get(list, key, () =>
+    encodeInSlices(pieces, time),
+  );
+}
+
+const withEffectiveWeight = memoizeWeak(
+  (instance: Instance): ListedInstance => ({ ...instance, showsEffectiveWeight: true }),
+);
+
+const isFromConsul = (instance: Instance) => getConsulServiceData(instance) !== undefined;
 
 /**
- * Returns the response body for /v1/health/service/NAME or /v1/catalog/service/NAME: the instances
- * of one service.
+ * Applies the routing rule. Consul registrations show their weights as written, unless a traffic
+ * split scales them, or the list has instances of other protocols, whose weights have another unit.
  */
-export function serviceBody(
-  { instances, settings }: Pick<ServiceState, 'instances' | 'settings'>,
-  { endpoint, tags, passingOnly }: Filter & { readonly endpoint: Endpoint },
-  time: Clock,
-): Promise<Buffer> {
-  return bodies.get(instances, JSON.stringify([endpoint, passingOnly, tags]), () => {
-    const taggedInstances =
-      tags.length === 0 ? instances : instances.filter((instance) => hasTags(instance, tags));
-    const routedInstances = effectiveInstances(taggedInstances, parseSplit(settings), WEIGHTS);
-    const listedInstances = passingOnly ? routedInstances.filter(receivesTraffic) : routedInstances;
-    return encodeInSlices(jsonArray(listedInstances, ENTRY_TEXT[endpoint]), time);
-  });
+function routeInstances(
+  instances: readonly Instance[],
+  split: Split | undefined,
+): readonly ListedInstance[] {
+  const routed = effectiveInstances(instances, split, WEIGHTS);
+  const isScaled = split !== undefined && route(instances, split).sides !== undefined;
+  if (!isScaled && routed.every(isFromConsul)) return routed;
+  return routed.map((instance) =>
+    isFromConsul(instance) ? withEffectiveWeight(instance) : instance,
+  );
+}
+
+function* routeCatalog({ services, splits }: Catalog): Generator<ListedInstance> {
+  for (const [name, instances] of services) yield* routeInstances(instances, splits.get(name));
+}
+
+function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
+  return nodeMeta.every(([key, value]) => toNodeMeta(instance)[key] === value);
+}
+
+function isOnNode(instance: Instance, node: string): boolean {
+  return toNodeName(instance).toLowerCase() === node.toLowerCase();
 }
 
 const lowerCaseTags = memoizeWeak((instance: Instance) =>
   toConsulTags(instance).map((tag) => tag.toLowerCase()),
 );
 
-function hasTags(instance: Instance, requiredTags: readonly string[]): boolean {
-  return requiredTags.every((tag) => lowerCaseTags(instance).includes(tag));
-}
-
-/** Returns the response body for /v1/health/state/STATE: all health checks in the given state. */
-export function checksBody({ services, splits }: Catalog, state: string, time: Clock) {
-  return bodies.get(services, `checks ${state}`, () => {
-    const listedInstances = [...services]
-      .flatMap(([name, instances]) => effectiveInstances(instances, splits.get(name), WEIGHTS))
-      .filter((instance) => state === 'any' || toCheckStatus(instance) === state);
-    return encodeInSlices(jsonArray(listedInstances, checkText), time);
-  });
-}
-
-/** Returns the response body for /v1/catalog/services: every service name with its tags. */
-export function servicesBody({ services }: Catalog, time: Clock): Promise<Buffer> {
-  return bodies.get(services, 'services', () => encodeInSlices(serializeServices(services), time));
-}
-
-function* serializeServices(services: Catalog['services']): Generator<string> {
-  let separator = '';
-  yield '{';
-  for (const [name, instances] of services) {
-    const tags = new Set<string>();
-    for (const instance of instances) {
-      for (const tag of toConsulTags(instance)) tags.add(tag);
-      // Yield an empty piece per instance, so that the encoder counts this work and lets the event
-      // loop run during a large service.
-      yield '';
-    }
-    yield `${separator}${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
-    separator = ',';
+/** Yields an empty piece for each item, and returns the items that pass the test. */
+function* selectLazily<Item>(items: Iterable<Item>, test: (item: Item) => boolean) {
+  const selected: Item[] = [];
+  for (const item of items) {
+    if (test(item)) selected.push(item);
+    yield '';
   }
-  yield '}\n';
+  return selected;
+}
+
+type ServiceQuery = InstanceSelection & { readonly endpoint: Endpoint };
+
+/** Returns the body for /v1/health/service/NAME or /v1/catalog/service/NAME. */
+export function serviceBody(service: Service, query: ServiceQuery, time: Clock): Promise<Buffer> {
+  const variant = [query.endpoint, query.passingOnly, query.tags];
+  return getBody(service.instances, { ...query, variant }, time, serializeService(service, query));
 }
 
 /**
- * Returns the response body for /v1/catalog/nodes: one Consul node per distinct instance address.
+ * The client's selection comes before routing, so that a client that selects one version gets it
+ * regardless of a traffic split. Only conditions on the result of routing come after it.
  */
-export function nodesBody({ services }: Catalog, time: Clock): Promise<Buffer> {
-  return bodies.get(services, 'nodes', () => {
-    const addresses = new Set([...services.values()].flat().map(({ address }) => address));
-    const nodeText = (address: string) => JSON.stringify(toConsulNode(address));
-    return encodeInSlices(jsonArray([...addresses].sort(), nodeText), time);
-  });
+function* serializeService({ instances, settings }: Service, query: ServiceQuery) {
+  const { endpoint, tags, passingOnly, filter, nodeMeta } = query;
+  const { getEntry, getText } = ENTRIES[endpoint];
+  const hasFilter = filter.key !== '';
+  const isSelected = (instance: Instance) =>
+    tags.every((tag) => lowerCaseTags(instance).includes(tag)) &&
+    hasNodeMeta(instance, query) &&
+    (!hasFilter || filter.matchesIgnoring(getEntry(instance), ROUTED_FIELDS));
+  const selectsAll = !hasFilter && tags.length + nodeMeta.length === 0;
+  const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected);
+  const routed = routeInstances(selected, parseSplit(settings));
+  const matching = hasFilter
+    ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)))
+    : routed;
+  yield* jsonArray(passingOnly ? matching.filter(isPassing) : matching, getText);
+}
+
+/** Returns the body for /v1/health/checks/NAME: the checks of a service, but not of its nodes. */
+export function serviceChecksBody({ instances, settings }: Service, query: Selection, time: Clock) {
+  function* serialize() {
+    const routed = routeInstances(instances, parseSplit(settings));
+    yield* serializeChecks(routed, query, ({ ServiceID }) => ServiceID !== '');
+  }
+  return getBody(instances, { ...query, variant: ['checks'] }, time, serialize());
+}
+
+/** Returns the body for /v1/health/state/STATE or, with a `node`, for /v1/health/node/NAME. */
+export function checksBody(
+  catalog: Catalog,
+  query: Selection & { readonly state: string; readonly node?: string },
+  time: Clock,
+): Promise<Buffer> {
+  const { state, node } = query;
+  function* serialize() {
+    const all = routeCatalog(catalog);
+    const routed =
+      node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, node));
+    yield* serializeChecks(routed, query, ({ Status }) => state === 'any' || Status === state);
+  }
+  return getBody(catalog.services, { ...query, variant: ['checks', state] }, time, serialize());
+}
+
+function* serializeChecks(
+  instances: Iterable<Instance>,
+  query: Selection,
+  isListed: (check: ConsulCheck) => boolean,
+) {
+  const checks: ConsulCheck[] = [];
+  // All instances of a node have its maintenance check, which is listed once.
+  const nodesInMaintenance = new Set<string>();
+  for (const instance of instances) {
+    for (const check of hasNodeMeta(instance, query) ? getChecks(instance) : []) {
+      if (check.ServiceID === '' && nodesInMaintenance.has(check.Node)) continue;
+      if (check.ServiceID === '') nodesInMaintenance.add(check.Node);
+      if (isListed(check) && query.filter.matches(check)) checks.push(check);
+    }
+    yield '';
+  }
+  yield* jsonArray(checks, getCheckText);
+}
+
+/** Returns the body for /v1/catalog/services: the names and tags of the selected instances. */
+export function servicesBody({ services }: Catalog, query: Selection, time: Clock) {
+  const { filter } = query;
+  const isSelected = (instance: Instance) =>
+    hasNodeMeta(instance, query) &&
+    (filter.key === '' || filter.matches(ENTRIES.catalog.getEntry(instance)));
+  function* serialize() {
+    let separator = '';
+    yield '{';
+    for (const [name, instances] of services) {
+      let tags: Set<string> | undefined;
+      for (const instance of instances) {
+        if (isSelected(instance)) {
+          tags ??= new Set();
+          for (const tag of toConsulTags(instance)) tags.add(tag);
+        }
+        yield '';
+      }
+      if (tags === undefined) continue;
+      yield `${separator}${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
+      separator = ',';
+    }
+    yield '}\n';
+  }
+  return getBody(services, { ...query, variant: ['services'] }, time, serialize());
+}
+
+/** Returns the body for /v1/catalog/nodes, sorted by name. */
+export function nodesBody({ services }: Catalog, query: Selection, time: Clock): Promise<Buffer> {
+  function* serialize() {
+    const instanceByNode = new Map<string, Instance>();
+    for (const instance of [...services.values()].flat()) {
+      const name = toNodeName(instance);
+      if (!instanceByNode.has(name) && hasNodeMeta(instance, query))
+        instanceByNode.set(name, instance);
+      yield '';
+    }
+    const nodes: object[] = [];
+    for (const name of [...instanceByNode.keys()].sort()) {
+      const node = toConsulNode(instanceByNode.get(name)!);
+      if (query.filter.matches(node)) nodes.push(node);
+      yield '';
+    }
+    yield* jsonArray(nodes, (node) => JSON.stringify(node));
+  }
+  return getBody(services, { ...query, variant: ['nodes'] }, time, serialize());
+}
+
+/**
+ * Returns the body for /v1/catalog/node/NAME, which has the node's services as a map, or for
+ * /v1/catalog/node-services/NAME, which has them as a list.
+ */
+export function nodeBody(
+  catalog: Catalog,
+  query: Selection & { readonly node: string; readonly format: 'map' | 'list' },
+  time: Clock,
+): Promise<Buffer> {
+  const { node, filter, format } = query;
+  function* serialize() {
+    const instances = yield* selectLazily(routeCatalog(catalog), (item) => isOnNode(item, node));
+    if (instances[0] === undefined) {
+      yield format === 'map' ? 'null\n' : '{"Node":null,"Services":null}\n';
+      return;
+    }
+    const matching = yield* selectLazily(instances, (instance) =>
+      filter.matches(toConsulService(instance)),
+    );
+    const ids = new Set<string>();
+    const serializeEntry = (instance: ListedInstance) => {
+      const service = toConsulService(instance);
+      if (format === 'list') return JSON.stringify(service);
+      // The id of an instance of another protocol is unique only within its service.
+      const key = ids.has(service.ID) ? `${instance.service}/${instance.id}` : service.ID;
+      ids.add(key);
+      return `${JSON.stringify(key)}:${JSON.stringify(service)}`;
+    };
+    yield `{"Node":${JSON.stringify(toConsulNode(instances[0]))},"Services":`;
+    yield format === 'map' ? '{' : '[';
+    yield* joinLazily(matching, serializeEntry, ',');
+    yield format === 'map' ? '}}\n' : ']}\n';
+  }
+  return getBody(catalog.services, { ...query, variant: ['node', format] }, time, serialize());
 }
 
 export function* jsonArray<Item>(items: readonly Item[], serialize: (item: Item) => string) {

@@ -8,6 +8,8 @@ import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { HTTP_WAIT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
 import type { CompatRequest } from '../http-common/compat-api.js';
+import { type Filter, parseBoolean, parseFilter } from './filter/filter.js';
+import type { FieldType } from './filter/selectors.js';
 import { DATACENTER } from './json-entries.js';
 
 /** The wait time of a blocking query that does not specify `wait`. */
@@ -58,27 +60,40 @@ export function parseWaitOptions(query: URLSearchParams, random: number): WaitOp
   return { after: blockingIndex, waitMs: cappedWaitMs * (1 + random * WAIT_JITTER_FRACTION) };
 }
 
-export interface Filter {
+/** The parameters that narrow a list. */
+export interface Selection {
+  readonly filter: Filter;
+  /** The keys and values that the node's `Meta` must have. */
+  readonly nodeMeta: readonly (readonly [string, string])[];
+}
+
+/** `selectors` describes the entries of the list. */
+export function parseSelection(query: URLSearchParams, selectors: FieldType): Selection {
+  const pairs = new Set(query.getAll('node-meta').filter((pair) => pair !== ''));
+  const nodeMeta = [...pairs].sort().map((pair) => {
+    const [key = '', ...value] = pair.split(':');
+    return [key, value.join(':')] as const;
+  });
+  return { filter: parseFilter(query, selectors), nodeMeta };
+}
+
+export interface InstanceSelection extends Selection {
   /**
    * Tags that an instance must have. They are lowercased, sorted and deduplicated, so that equal
-   * filters share a cached response.
+   * selections share a cached response.
    */
   readonly tags: readonly string[];
   readonly passingOnly: boolean;
 }
 
-/**
- * Parses the instance filters. Unsupported filters are rejected rather than ignored, because the
- * client would otherwise call instances that it meant to exclude.
- */
-export function parseFilter(query: URLSearchParams): Filter {
-  for (const name of ['filter', 'node-meta'])
-    if (query.get(name))
-      throw invalidArgument(
-        `"${name}" is not supported by the Consul API of Rollcall: remove it and filter by "tag"`,
-      );
+export function parseInstanceSelection(
+  query: URLSearchParams,
+  selectors: FieldType,
+): InstanceSelection {
   const tags = query.getAll('tag').map((tag) => tag.toLowerCase());
-  const passingParam = query.get('passing');
-  const passingOnly = passingParam !== null && passingParam !== 'false' && passingParam !== '0';
-  return { tags: [...new Set(tags)].sort(), passingOnly };
+  const passingText = query.get('passing') ?? 'false';
+  const passingOnly = parseBoolean(passingText || 'true');
+  if (passingOnly === undefined)
+    throw invalidArgument(`Invalid value for ?passing: "${passingText}": use true or false`);
+  return { ...parseSelection(query, selectors), tags: [...new Set(tags)].sort(), passingOnly };
 }

@@ -250,13 +250,20 @@ export const LAYERS: readonly Layer[] = [
     imports: ['model', `${FOUR_LETTER}/stats.ts`],
     isPure: true,
   },
+  {
+    folder: 'protocols/dns',
+    ...ADAPTER_RULES,
+    imports: [...ADAPTER_RULES.imports, 'protocols/consul/json-entries.ts'],
+    packages: ['node:'],
+  },
   { folder: 'protocols/dns/wire', imports: ['model'], isPure: true },
   { folder: 'protocols/dns/name-parser.ts', imports: ['model'], isPure: true },
   {
     folder: 'protocols/dns/instance-selection.ts',
-    imports: ['model', 'catalog/routing.ts'],
+    imports: ['model', 'catalog/routing.ts', 'protocols/consul/metadata.ts'],
     isPure: true,
   },
+  { folder: 'protocols/dns/zone-names.ts', imports: [], isPure: true },
   { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
   {
     folder: 'ui',
@@ -482,7 +489,7 @@ const MAY_COMPARE_UP = [
   'cli/instance-event-format.ts',
   'cli/explain-suspect-instances.ts',
   'protocols/consul/agent-endpoints.ts',
-  'protocols/consul/json-entries.ts',
+  'protocols/consul/check-entries.ts',
   'protocols/eureka/status.ts',
 ];
 

@@ -10,11 +10,13 @@ import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { decodeSpec } from '../../../src/codec/instance.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Instance } from '../../../src/model/instance.js';
+import { HEALTH_ENTRY_SELECTORS } from '../../../src/protocols/consul/filter/selectors.js';
 import {
   checksBody,
   serviceBody,
   servicesBody,
 } from '../../../src/protocols/consul/list-responses.js';
+import { parseInstanceSelection } from '../../../src/protocols/consul/query-options.js';
 import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instance-selection.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../support/instance.js';
@@ -110,7 +112,8 @@ test('Consul responses keep their field types when a service has a malformed ins
       instances,
       settings: { ...readSettingsView(undefined), fields: toSplitFields(SPLIT) },
     };
-    const query = { endpoint: 'health', tags: [], passingOnly: false } as const;
+    const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
+    const query = { ...selection, endpoint: 'health', state: 'any' } as const;
     const entries = await parse(serviceBody(set, query, systemTime));
     expect(entries[0].Checks[0].Status).toBe('passing');
     for (const { Service } of entries) {
@@ -121,8 +124,8 @@ test('Consul responses keep their field types when a service has a malformed ins
     }
     await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
     const catalog = makeCatalog(instances);
-    expect((await parse(servicesBody(catalog, systemTime))).web).toSatisfy(areStrings);
-    expect(await parse(checksBody(catalog, 'any', systemTime))).toHaveLength(3);
+    expect((await parse(servicesBody(catalog, query, systemTime))).web).toSatisfy(areStrings);
+    expect(await parse(checksBody(catalog, query, systemTime))).toHaveLength(3);
   }));
 
 test('Eureka responses keep their field types when a service has a malformed instance', () =>

@@ -1,0 +1,156 @@
+/**
+ * Converts the health of instances to Consul's checks. Checks are the only signal that tells a
+ * Consul client whether an instance may be called, so they also carry the result of routing.
+ */
+import { receivesTraffic } from '../../catalog/routing.js';
+import {
+  type CheckStatus,
+  type HealthCheck,
+  type Maintenance,
+  worstStatus,
+} from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import { toConsulServiceId, toConsulTags, toNodeName } from './json-entries.js';
+import { getConsulCheckData, getConsulServiceData } from './metadata.js';
+
+export interface ConsulCheck {
+  readonly Node: string;
+  readonly CheckID: string;
+  readonly Name: string;
+  readonly Status: CheckStatus;
+  readonly Notes: string;
+  readonly Output: string;
+  /** Empty for a check of the node. */
+  readonly ServiceID: string;
+  readonly ServiceName: string;
+  readonly ServiceTags: readonly string[];
+  readonly Type: string;
+  readonly CreateIndex: number;
+  readonly ModifyIndex: number;
+}
+
+/**
+ * Returns the checks for the agent endpoints: maintenance mode and the named checks, each with its
+ * own status, regardless of routing.
+ */
+export function toAgentChecks(instance: Instance): ConsulCheck[] {
+  return [...toMaintenanceChecks(instance), ...toNamedChecks(instance)];
+}
+
+/**
+ * Returns the checks of an instance from `effectiveInstances`. One of them is critical exactly if
+ * the instance receives no traffic.
+ *
+ * Some clients, such as Midway, call an instance that has any passing check. An instance of another
+ * protocol therefore has a single synthetic check, and whatever Consul has no check for, such as a
+ * drain, makes every check critical.
+ */
+export function toConsulChecks(instance: Instance): ConsulCheck[] {
+  const maintenanceChecks = toMaintenanceChecks(instance);
+  const namedChecks = getConsulServiceData(instance) === undefined ? [] : toNamedChecks(instance);
+  if (namedChecks.length === 0) return [...maintenanceChecks, toSyntheticCheck(instance)];
+  const checks = [...maintenanceChecks, ...namedChecks];
+  const hasCriticalCheck = checks.some(({ Status }) => Status === 'critical');
+  if (instance.state === 'DOWN' && hasCriticalCheck) return checks;
+  const Output = explainRouting(instance);
+  if (!receivesTraffic(instance))
+    return checks.map((check) =>
+      check.Status === 'critical' ? check : { ...check, Status: 'critical', Output },
+    );
+  if (instance.suspect !== true) return checks;
+  return checks.map((check) => {
+    const Status = check.Status === 'warning' ? 'warning' : 'passing';
+    return { ...check, Status, Notes: 'suspect', Output };
+  });
+}
+
+/** Returns whether all of `toConsulChecks` are passing, without building them. */
+export function isPassing(instance: Instance): boolean {
+  return receivesTraffic(instance) && !hasWarning(instance);
+}
+
+function hasWarning({ checks = [] }: Instance): boolean {
+  return checks.some(({ status }) => status === 'warning');
+}
+
+/** Returns a passing check with the fields that all checks of the instance share. */
+function createCheck(instance: Instance): ConsulCheck {
+  const serviceId = toConsulServiceId(instance);
+  return {
+    Node: toNodeName(instance),
+    CheckID: `service:${serviceId}`,
+    Name: `Service '${instance.service}' check`,
+    Status: 'passing',
+    Notes: '',
+    Output: '',
+    ServiceID: serviceId,
+    ServiceName: instance.service,
+    ServiceTags: toConsulTags(instance),
+    Type: 'ttl',
+    CreateIndex: instance.createRevision,
+    ModifyIndex: instance.revision,
+  };
+}
+
+function toNamedChecks(instance: Instance): ConsulCheck[] {
+  return (instance.checks ?? []).map(({ id, kind, status, output }: HealthCheck) => {
+    const data = getConsulCheckData(instance, id);
+    return {
+      ...createCheck(instance),
+      ...(data !== undefined && { Name: data.name, Notes: data.notes }),
+      CheckID: id,
+      Status: status,
+      Output: output,
+      Type: kind,
+    };
+  });
+}
+
+function toMaintenanceChecks(instance: Instance): ConsulCheck[] {
+  return (instance.maintenance ?? []).map(({ scope, reason }: Maintenance): ConsulCheck => {
+    const subject = scope === 'host' ? 'node' : 'service';
+    const check: ConsulCheck = {
+      ...createCheck(instance),
+      Status: 'critical',
+      Notes:
+        reason ||
+        `Maintenance mode is enabled for this ${subject}, but no reason was provided. This is a default message.`,
+      Type: 'maintenance',
+    };
+    if (scope === 'instance') {
+      const CheckID = `_service_maintenance:${check.ServiceID}`;
+      return { ...check, CheckID, Name: 'Service Maintenance Mode' };
+    }
+    return {
+      ...check,
+      CheckID: '_node_maintenance',
+      Name: 'Node Maintenance Mode',
+      ServiceID: '',
+      ServiceName: '',
+      ServiceTags: [],
+    };
+  });
+}
+
+function toSyntheticCheck(instance: Instance): ConsulCheck {
+  const { checks = [] } = instance;
+  const routedStatus = hasWarning(instance) ? 'warning' : 'passing';
+  const status = worstStatus(checks);
+  const worstCheck = checks.find((check) => status !== 'passing' && check.status === status);
+  const checkOutput = worstCheck && `check ${worstCheck.id} is ${status}: ${worstCheck.output}`;
+  return {
+    ...createCheck(instance),
+    Status: receivesTraffic(instance) ? routedStatus : 'critical',
+    Notes: instance.suspect ? 'suspect' : '',
+    Output: [explainRouting(instance), checkOutput].filter(Boolean).join('; '),
+  };
+}
+
+/** Returns why the instance receives no traffic or is a suspect, or else an empty string. */
+function explainRouting(instance: Instance): string {
+  const { state, override, suspect, restored } = instance;
+  if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;
+  if (restored) return 'suspect: restored from a backup, and has not registered since';
+  if (!receivesTraffic(instance)) return 'no traffic: weight 0 while other instances have a weight';
+  return suspect ? 'suspect: timed out, and is served as a last resort' : '';
+}
