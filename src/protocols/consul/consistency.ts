@@ -60,13 +60,11 @@ export function withConsistency(handle: CompatRoute['handle']): CompatRoute['han
 function withLeaderWatch(request: CompatRequest, { withClient }: CompatDeps): CompatRequest {
   const longPoll: CompatRequest['longPoll'] = (task) =>
     request.longPoll((signal) =>
-      withClient({ identities: [LOCAL_MEMBER_IDENTITY] }, async (client) => {
+      withClient({ identities: [LOCAL_MEMBER_IDENTITY] }, (client) => {
         const leaderLost = new AbortController();
         client.observe(({ type }) => {
           if (type === 'stale') leaderLost.abort();
         });
-        // Only a client with a watch is notified.
-        await client.send({ type: 'watch', watch: 0, path: ROOT, scope: 'node', start: 'now' });
         return task(AbortSignal.any([signal, leaderLost.signal]));
       }),
     );
