@@ -5,7 +5,7 @@
  */
 import type { CheckResult, CheckSpec } from '../model/health-check.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
-import type { ProtocolData } from '../model/instance-extension.js';
+import type { ManagedFilter, ProtocolData } from '../model/instance-extension.js';
 import type { RequestContext } from './member-fanout.js';
 
 export interface HostCaller extends RequestContext {
@@ -21,13 +21,6 @@ export interface ManagedRegistration {
   readonly protocolData: ProtocolData;
   /** If true, the checks of an earlier registration that `checks` does not name are removed. */
   readonly replaceChecks: boolean;
-}
-
-/** Selects managed instances. An omitted field matches all. */
-export interface ManagedFilter {
-  readonly host?: string;
-  readonly id?: string;
-  readonly checkId?: string;
 }
 
 export interface ManagedInstances {

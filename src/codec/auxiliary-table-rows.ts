@@ -1,9 +1,10 @@
 /**
  * Codecs for the checkpoint rows of the state machine's auxiliary tables: operator overrides,
- * quotas, departures (deregistration records), audit entries, access rules and suspects (timed-out
- * instances). Each key starts with a table id byte. Numbers in keys are big-endian, so that rows
- * sort in creation order.
+ * quotas, departures (deregistration records), audit entries, access rules, suspects (timed-out
+ * instances), instance extensions and hosts in maintenance mode. Each key starts with a table id
+ * byte. Numbers in keys are big-endian, so that rows sort in creation order.
  */
+
 import { type NamedRule, RULE_KINDS } from '../model/access.js';
 import {
   AUDIT_ACTIONS,
@@ -13,6 +14,7 @@ import {
 } from '../model/audit-records.js';
 import { asMemberId, type Revision } from '../model/id-types.js';
 import type { LeaveReason } from '../model/instance.js';
+import type { InstanceExtension } from '../model/instance-extension.js';
 import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
 import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
@@ -31,6 +33,7 @@ import {
   text,
 } from './command-field-codecs.js';
 import { isInstancePath } from './instance.js';
+import { EXTENSION, HOST, trailing } from './instance-extension.js';
 import { RULE } from './rbac-rule.js';
 import { structCodec } from './struct-codec.js';
 
@@ -95,9 +98,35 @@ export interface SuspectRow {
   readonly acl: readonly AclEntry[];
   /** The identities of the session that owned the instance. */
   readonly identities: readonly string[];
+  /** The extension of an instance whose session timed out, which it gets back when it is listed. */
+  readonly extension?: InstanceExtension;
 }
 
-export type RecordRow = OverrideRow | QuotaRow | DepartureRow | AuditRow | RuleRow | SuspectRow;
+export interface ExtensionRow {
+  readonly table: 'extension';
+  readonly path: string;
+  readonly extension: InstanceExtension;
+}
+
+export interface HostMaintenanceRow {
+  readonly table: 'hostMaintenance';
+  /** The root of the host's namespace. */
+  readonly root: string;
+  readonly host: string;
+  readonly reason: string;
+  /** The identities of the author, whose permissions determine the instances that are covered. */
+  readonly identities: readonly string[];
+}
+
+export type RecordRow =
+  | OverrideRow
+  | QuotaRow
+  | DepartureRow
+  | AuditRow
+  | RuleRow
+  | SuspectRow
+  | ExtensionRow
+  | HostMaintenanceRow;
 
 /**
  * The reasons why an instance left the catalog. A reason is encoded by its index, so only append to
@@ -214,6 +243,15 @@ const ROW_CODECS: {
       data: data(),
       acl: ACL,
       identities: IDENTITIES,
+      extension: trailing(EXTENSION),
+    }),
+  ],
+  extension: [PATH_KEY, structCodec<Pick<ExtensionRow, 'extension'>>({ extension: EXTENSION })],
+  hostMaintenance: [
+    structCodec<Pick<HostMaintenanceRow, 'root' | 'host'>>({ root: ANY_TEXT, host: HOST }),
+    structCodec<Pick<HostMaintenanceRow, 'reason' | 'identities'>>({
+      reason: TEXT,
+      identities: IDENTITIES,
     }),
   ],
 };
@@ -244,6 +282,9 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
       return validateQualifiedName(row.service) ?? validateName(row.id);
     case 'quota':
       return validateQualifiedPath(row.path);
+    case 'hostMaintenance':
+      return validateQualifiedPath(row.root);
+    case 'extension':
     case 'suspect':
       return (
         validateQualifiedPath(row.path) ??

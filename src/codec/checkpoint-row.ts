@@ -134,6 +134,8 @@ const RECORD_TABLES = {
   audit: 7,
   rule: 9,
   suspect: 11,
+  extension: 12,
+  hostMaintenance: 13,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

@@ -3,6 +3,7 @@
  * from its entry here, as is the set of fields that get a namespace root prefix. Node writes, which
  * make up most of the log, have hand-written codecs instead (`codec/node-operations.ts`).
  */
+
 import { RULE_KINDS } from '../model/access.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
@@ -16,6 +17,7 @@ import {
 } from '../model/namespace.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './command-field-codecs.js';
+import { CHECK_ID, CHECK_RESULT, CHECK_SPEC, EXTENSION_SPEC, HOST } from './instance-extension.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { RULE, RULE_NAME } from './rbac-rule.js';
 import { structCodec } from './struct-codec.js';
@@ -42,6 +44,7 @@ const SERVICE = { ...NAME };
  */
 const FULL_PATH = { ...PATH, validate: validateQualifiedPath };
 const FULL_SERVICE = { ...NAME, validate: validateQualifiedName };
+const REGISTRATION = { service: SERVICE, id: NAME, incarnation: COUNT };
 
 /**
  * The field types that are scoped to a namespace, each with the function that prefixes it with the
@@ -97,6 +100,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     isStatic: FLAG,
     takeover: FLAG,
     data: field.data(),
+    extension: EXTENSION_SPEC,
   },
   updateInstance: { service: SERVICE, id: NAME, incarnation: COUNT, data: field.data() },
   deregister: { service: SERVICE, id: NAME, incarnation: COUNT, actor: TEXT, reason: TEXT },
@@ -140,6 +144,19 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   updateSuspect: { path: FULL_PATH, revision: COUNT, action: field.oneOf('list', 'unlist', 'end') },
   dropSuspects: { service: SERVICE, actor: TEXT, reason: TEXT },
   reportTimeout: { service: SERVICE, id: NAME, timeoutMs: field.TIMEOUT },
+  putCheck: { ...REGISTRATION, check: CHECK_SPEC },
+  removeCheck: { ...REGISTRATION, checkId: CHECK_ID },
+  reportCheck: { ...REGISTRATION, checkId: CHECK_ID, result: CHECK_RESULT },
+  setMaintenance: { ...REGISTRATION, isEnabled: FLAG, reason: TEXT },
+  setHostMaintenance: { host: HOST, isEnabled: FLAG, reason: TEXT },
+  expireCheck: {
+    path: FULL_PATH,
+    checkId: CHECK_ID,
+    revision: COUNT,
+    term: COUNT,
+    action: field.oneOf('timeout', 'deregister'),
+  },
+  reviewInstance: { path: FULL_PATH },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [
@@ -179,7 +196,10 @@ export function writeFields(body: OtherCommand, writer: ByteWriter): void {
 
 export function readFields(kind: OtherCommand['kind'], reader: ByteReader): OtherCommand {
   const body: Record<string, unknown> = { kind };
-  for (const fieldCodec of fieldsByKind.get(kind)!) body[fieldCodec.name] = fieldCodec.read(reader);
+  for (const { name, read } of fieldsByKind.get(kind)!) {
+    const value = read(reader);
+    if (value !== undefined) body[name] = value;
+  }
   return body as unknown as OtherCommand;
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
+import type { InstanceHealth } from '../model/health-check.js';
 import { asRevision } from '../model/id-types.js';
 import type {
   Instance,
@@ -36,7 +37,11 @@ const UTF8_DECODER = new TextDecoder();
  * restored from a backup, but possibly alive). Registering again rewrites the data, which clears
  * the flags.
  */
-type StoredInstanceSpec = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
+type StoredInstanceSpec = InstanceSpec &
+  Pick<Instance, 'suspect' | 'restored'> & {
+    /** Set while the instance is served although checks of it timed out. */
+    readonly isProbeSuspect?: true;
+  };
 
 /**
  * Returns the path of a service's node. If the service name has a namespace prefix, the path starts
@@ -160,16 +165,21 @@ type InstanceStat = Pick<
   'sequence' | 'modifyRevision' | 'createRevision' | 'ordinal' | 'incarnation'
 >;
 
-/** Builds a catalog instance from its registration data and its node's stat and override. */
+/** Builds a catalog instance from its registration data and its node's stat, override and extension. */
 export function buildInstance(
   spec: StoredInstanceSpec,
-  { stat, override }: Pick<TreeNode, 'override'> & { readonly stat: InstanceStat },
+  {
+    stat,
+    override,
+    extension,
+  }: Pick<TreeNode, 'override' | 'extension'> & { readonly stat: InstanceStat },
 ): Instance {
   // Copy the fields by name. Spreading an object with this many fields is thirty times slower, and
   // every catalog reader runs this for every instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;
   const { weight, zone, tags, registeredAt, suspect, restored } = spec;
-  const instance: Instance = {
+  const health = extension?.health;
+  const instance: { -readonly [Name in keyof Instance]: Instance[Name] } = {
     service,
     id,
     address,
@@ -181,25 +191,51 @@ export function buildInstance(
     zone,
     tags,
     registeredAt,
-    state: override === undefined ? getEffectiveState(spec) : 'DRAINING',
+    state:
+      override === undefined
+        ? deriveState(getOwnState(spec), health, spec.isProbeSuspect)
+        : 'DRAINING',
     sequence: stat.sequence,
-    revision: asRevision(Math.max(stat.modifyRevision, override?.revision ?? 0)),
+    revision: asRevision(
+      Math.max(stat.modifyRevision, override?.revision ?? 0, health?.revision ?? 0),
+    ),
     createRevision: stat.createRevision,
     ordinal: stat.ordinal,
     incarnation: stat.incarnation,
     url: instanceUrl(spec),
     overridden: override !== undefined,
   };
-  if (suspect === undefined && override === undefined) return instance;
-  const suspectFlags = { ...(suspect && { suspect }), ...(restored && { restored }) };
-  return { ...instance, ...suspectFlags, ...(override && { override }) };
+  if (suspect) instance.suspect = suspect;
+  if (restored) instance.restored = restored;
+  if (override) instance.override = override;
+  if (health?.checks.length) instance.checks = health.checks;
+  if (health?.maintenance.length) instance.maintenance = health.maintenance;
+  if (extension) instance.extension = extension;
+  return instance;
+}
+
+/**
+ * Returns the state of an instance that is not drained: DOWN if it reports UP, but has a critical
+ * check or is in maintenance mode. The checks that made an instance a suspect do not count while
+ * it is served, which `ignoresTimeouts` selects.
+ */
+export function deriveState(
+  ownState: InstanceState,
+  health: Pick<InstanceHealth, 'checks' | 'maintenance'> | undefined,
+  ignoresTimeouts = false,
+): InstanceState {
+  if (ownState !== 'UP' || health === undefined) return ownState;
+  const isFailing = health.checks.some(
+    ({ status, timedOut }) => status === 'critical' && !(ignoresTimeouts && timedOut),
+  );
+  return isFailing || health.maintenance.length > 0 ? 'DOWN' : 'UP';
 }
 
 /**
  * Returns DOWN for an instance without a usable address or port, so that it is never picked.
  * Clients such as Curator write catalog nodes directly, without validation.
  */
-function getEffectiveState(spec: InstanceSpec): InstanceState {
+function getOwnState(spec: InstanceSpec): InstanceState {
   return spec.port > 0 && validateInstanceUrl(spec) === undefined ? spec.state : 'DOWN';
 }
 
@@ -272,7 +308,8 @@ export function decodeSpec(
     state: parseState(json.state, json.enabled),
     registeredAt: parseCount(json.registrationTimeUTC, 0),
     ...(json.suspect === true && { suspect: true, restored: true }),
-    ...((json.suspect === 'session' || json.suspect === 'probe') && { suspect: true }),
+    ...(json.suspect === 'session' && { suspect: true }),
+    ...(json.suspect === 'probe' && { suspect: true, isProbeSuspect: true }),
   };
 }
 

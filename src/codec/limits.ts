@@ -22,3 +22,14 @@ export const AUTHOR_CHARACTERS_MAX = 128;
  * each member only a few times.
  */
 export const MEMBERSHIP_TEXT_BYTES_MAX = 4096;
+/** Maximum size of the data that one protocol stores with an instance. */
+export const PROTOCOL_DATA_BYTES_MAX = 64 * 1024;
+/** Maximum size of the data that a protocol stores with one check, such as its name and notes. */
+export const CHECK_PROTOCOL_DATA_BYTES_MAX = 8 * 1024;
+/** Maximum size of a probe's target, including its URL, headers and body. */
+export const PROBE_BYTES_MAX = 16 * 1024;
+/**
+ * Maximum TTL, interval, timeout and deregistration delay of a check: a year. Some Consul clients
+ * set a very long duration to mean "never".
+ */
+export const CHECK_DURATION_MS_MAX = 366 * 24 * 60 * 60 * 1000;

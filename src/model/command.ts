@@ -3,10 +3,13 @@
  * followed by a *body* (the requested change). The protocol adapter that receives a request encodes
  * its body once. The outcome is decided when the command is applied, identically on every member.
  */
+
 import type { Rule, RuleKind } from './access.js';
 import type { ChangeAuthor } from './audit-records.js';
 import type { RejectedOutcome } from './command-outcome.js';
+import type { ExpireCheck, HealthCommand, ReviewInstance } from './health-commands.js';
 import type { MemberId, Revision, SessionId, Term } from './id-types.js';
+import type { ExtensionSpec } from './instance-extension.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 
 /** An expected version that matches every node version. */
@@ -182,6 +185,8 @@ export interface Register extends InstanceRef {
   readonly isStatic: boolean;
   /** If true, replaces a live registration that has the same id. */
   readonly takeover: boolean;
+  /** The checks and protocol data. With a `host`, the instance is managed and must be static. */
+  readonly extension?: ExtensionSpec | undefined;
 }
 
 /**
@@ -374,7 +379,8 @@ export type CommandBody =
   | RemoveNamespace
   | UpdateSuspect
   | DropSuspects
-  | ReportTimeout;
+  | ReportTimeout
+  | HealthCommand;
 
 export type CommandKind = CommandBody['kind'];
 
@@ -385,6 +391,8 @@ export type CommandKind = CommandBody['kind'];
 export type LeaderCommand =
   | Reap
   | ExpireOverride
+  | ExpireCheck
+  | ReviewInstance
   | DetachSession
   | ExpireSession
   | ReviewSession

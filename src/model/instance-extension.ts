@@ -2,7 +2,9 @@
  * The data that is stored beside an instance's node: its health, and what only members may read.
  * Node writes cannot change it. It is deleted with the node, and replaced by a new registration.
  */
+
 import type { CheckDefinition, CheckSpec, InstanceHealth } from './health-check.js';
+import type { Revision } from './id-types.js';
 
 /** The fields of a registration that only one protocol has. Other protocols do not show them. */
 export interface ProtocolData {
@@ -21,11 +23,21 @@ export interface InstanceOwner {
   readonly identities: readonly string[];
 }
 
+/** The last write of a check. */
+export interface CheckWrite {
+  /** Fences the leader's timers: an expiry applies only to the write that it was proposed for. */
+  readonly revision: Revision;
+  /** False while the check still has its initial status. */
+  readonly hasResult: boolean;
+}
+
 export interface InstanceExtension {
   /** The only part that is sent to clients. */
   readonly health: InstanceHealth;
   /** The definitions of the checks that the cluster manages, by check id. */
   readonly definitions: ReadonlyMap<string, CheckDefinition>;
+  /** The last write of each check, by check id. Set only inside a member. */
+  readonly writes?: ReadonlyMap<string, CheckWrite>;
   readonly protocolData?: ProtocolData;
   /** Set only on a managed instance. */
   readonly owner?: InstanceOwner;
@@ -37,4 +49,13 @@ export interface ExtensionSpec {
   readonly protocolData?: ProtocolData;
   /** If set, the instance is managed, and is owned by this host and the request's identities. */
   readonly host?: string;
+  /** If set, the checks of the owner's earlier registration that `checks` does not name are kept. */
+  readonly keepsOtherChecks?: true;
+}
+
+/** Selects managed instances. An omitted field matches all. */
+export interface ManagedFilter {
+  readonly host?: string;
+  readonly id?: string;
+  readonly checkId?: string;
 }

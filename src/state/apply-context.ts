@@ -3,6 +3,7 @@
  * Every node mutation goes through this class, so that dirty tracking, the transaction undo log and
  * events are always updated.
  */
+
 import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../codec/author.js';
 import { isInServicesTree } from '../codec/instance.js';
 import type { MutableNodeStat } from '../codec/node-row.js';
@@ -20,6 +21,7 @@ import {
   type SessionId,
   type Term,
 } from '../model/id-types.js';
+import type { InstanceExtension } from '../model/instance-extension.js';
 import { extractNamespaceRoot, qualifyName, toNamespaceRoot } from '../model/namespace.js';
 import { type AclEntry, NODE_VERSION_MAX, type NodeKind, type NodeStat } from '../model/node.js';
 import { type AccessList, isAllowedByAcl, isAllowedByEntries, OPEN_ACCESS } from './acl.js';
@@ -31,6 +33,7 @@ import {
   type PendingDeparture,
   withTokenExpiry,
 } from './departed-instances.js';
+import { getExtensionBytes } from './instance-extensions.js';
 import { NodeEvent } from './node-event.js';
 import { hasAuthor, isSameData, wasWrittenBy } from './node-row-allocator.js';
 import { isInstance, isVacant, NodeRecord } from './node-table.js';
@@ -68,12 +71,16 @@ export interface NewNode {
   readonly incarnation: Revision;
   /** True if the node's name has a sequence suffix, as used for lock waiters and queue items. */
   readonly isSequential?: boolean;
+  readonly extension?: InstanceExtension | undefined;
 }
 
 export interface InstanceClaim {
   readonly data: Uint8Array;
   readonly owner: SessionId;
   readonly endpoint: Endpoint;
+  /** True if the existing registration has another owner, and therefore ends. */
+  readonly isReplacement: boolean;
+  readonly extension: InstanceExtension | undefined;
 }
 
 export const NO_EVENTS: readonly TreeEvent[] = [];
@@ -308,6 +315,7 @@ export class ApplyContext {
     state.tracker.addUnhashedBytes(newNode.data.length);
     this.#undo?.push(undoCreated(state, node));
     if (newNode.owner !== NO_SESSION) this.#recordSessionIdentities();
+    if (newNode.extension !== undefined) this.setExtension(node, newNode.extension);
     this.emit('created', node, cause);
     return stat;
   }
@@ -377,7 +385,7 @@ export class ApplyContext {
    * id. The instance keeps its position in the service's registration order.
    */
   takeOver(node: NodeRecord, claim: InstanceClaim): NodeStat {
-    if (node.owner !== claim.owner && isInstance(node)) {
+    if (claim.isReplacement && isInstance(node)) {
       const author = { actor: formatEndpoint(claim.endpoint), reason: '' };
       this.#queueDeparture(node, 'takeover', author);
     }
@@ -393,6 +401,7 @@ export class ApplyContext {
     this.#writeData(node, stat, claim.data);
     this.state.addToOwner(node);
     if (claim.owner !== NO_SESSION) this.#recordSessionIdentities();
+    this.setExtension(node, claim.extension);
     this.emit('changed', node, isReclaimed ? 'reclaim' : 'takeover', wasVacant);
     return stat;
   }
@@ -428,7 +437,18 @@ export class ApplyContext {
     this.state.rewrite(parent, parentStat);
     this.#undo?.push(undoDeleted(this.state, node));
     this.emit('deleted', node, cause);
-    if (isInstance(node)) this.#queueDeparture(node, cause, this.author);
+    if (!isInstance(node)) return;
+    this.setExtension(node, undefined);
+    this.#queueDeparture(node, cause, this.author);
+  }
+
+  /** Replaces or removes an instance's extension. The caller emits the event. */
+  setExtension({ path }: NodeRecord, extension: InstanceExtension | undefined): void {
+    const { extensions } = this.state;
+    const previous = extensions.get(path);
+    if (previous === extension) return;
+    extensions.set(path, extension);
+    this.#undo?.push(() => extensions.set(path, previous));
   }
 
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {
@@ -436,9 +456,13 @@ export class ApplyContext {
     const position = { revision, ordinal: this.#events?.length ?? 0 };
     this.state.access.markUsed(node.access, revision);
     const override = this.state.overrides.get(node.path);
-    this.dataBytes += node.dataLength;
+    const extension = this.state.extensions.get(node.path);
+    this.dataBytes += node.dataLength + (extension ? getExtensionBytes(extension) : 0);
     const isHidden = this.state.hidden.includes(node);
-    const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, override);
+    const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, {
+      override,
+      extension,
+    });
     // Most entries emit a single event, and the array is retained for a long time. A literal avoids
     // the sixteen spare slots that V8 allocates on `push`.
     if (this.#events === undefined) this.#events = [event];

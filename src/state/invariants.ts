@@ -1,9 +1,10 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
+
 import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
-import { isWithin } from '../model/path.js';
+import { isWithin, lastPathSegment } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { Digest } from './dirty-tracking.js';
 import {
@@ -16,6 +17,7 @@ import {
 } from './limits.js';
 import { bytesInSlab, type Slab } from './node-row-allocator.js';
 import type { NodeRecord, NodeTable } from './node-table.js';
+import { isInstance } from './node-table.js';
 import type { QuotaRecord } from './quotas.js';
 import { SessionRecord } from './sessions.js';
 import type { TreeState } from './state-tables.js';
@@ -36,6 +38,7 @@ export function checkState(state: TreeState): void {
   checkAccess(state);
   checkRecords(state);
   checkSuspects(state);
+  checkExtensions(state);
   checkDigest(state);
 }
 
@@ -180,6 +183,28 @@ function checkSuspects(state: TreeState): void {
   for (const { placeholderKind, ephemerals } of sessions.placeholders)
     for (const { path } of placeholderKind === 'loss' ? ephemerals : [])
       assert(suspects.get(path) !== undefined, 'listed suspect without a row');
+}
+
+function checkExtensions({ extensions, nodes, revision }: TreeState): void {
+  for (const { row } of extensions.records()) {
+    const { health, definitions, writes, owner } = row.extension;
+    const node = nodes.get(row.path);
+    assert(node !== undefined && isInstance(node), 'extension without an instance node');
+    assert(health.revision <= revision, 'extension revision exceeds the state revision');
+    const ids = new Set(health.checks.map(({ id }) => id));
+    assert(ids.size === health.checks.length, 'two checks of an instance have the same id');
+    assert(ids.size === (writes?.size ?? 0), 'checks and their last writes disagree');
+    for (const id of definitions.keys())
+      assert(ids.has(id) && owner !== undefined, 'definition without a managed check');
+    if (owner === undefined) continue;
+    assert(
+      node.kind === 'persistent' && node.childCount === 0,
+      'managed instance is not a persistent leaf',
+    );
+    const filter = { host: owner.host, id: lastPathSegment(row.path) };
+    const indexed = extensions.findManaged(extractNamespaceRoot(row.path), filter);
+    assert(indexed.includes(row.path), 'managed instance is missing from the index');
+  }
 }
 
 function checkValueHistory(valueHistory: ValueHistory): void {

@@ -24,6 +24,13 @@ export const NAMESPACES_MAX = 1_000;
  */
 export const OVERRIDES_MAX = 10_000;
 /**
+ * Maximum total size of all instance extensions, counting the longest output for each check. It
+ * allows for 100,000 instances with one check each.
+ */
+export const EXTENSION_BYTES_MAX = 512 * 1024 * 1024;
+/** Maximum number of hosts in maintenance mode. This exceeds any manually managed fleet. */
+export const HOSTS_IN_MAINTENANCE_MAX = 10_000;
+/**
  * Maximum number of records of deregistered instances kept across all services (about 200 bytes
  * each).
  */

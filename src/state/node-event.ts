@@ -2,8 +2,10 @@
  * Lazily decoded tree events. An event holds the node's row as of the change and decodes fields
  * only on access, because most events are never read.
  */
+
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/id-types.js';
+import type { InstanceExtension } from '../model/instance-extension.js';
 import type { NodeStat, Override } from '../model/node.js';
 import { readRowData, readRowStat, type StoredRow } from './node-row-allocator.js';
 
@@ -13,11 +15,17 @@ export interface NodeSnapshot extends StoredRow {
   readonly childCount: number;
 }
 
+/** What is stored beside an instance's node. */
+interface InstanceData {
+  readonly override?: Override | undefined;
+  readonly extension?: InstanceExtension | undefined;
+}
+
 /** Returns a copy of the event with a different path. */
 export function withEventPath(event: TreeEvent, path: string): TreeEvent {
   if (!(event instanceof NodeEvent)) return { ...event, path };
-  const { aclId, childCount, bytes, offset, large, override } = event;
-  return new NodeEvent(event, { path, aclId, childCount, bytes, offset, large }, event, override);
+  const { aclId, childCount, bytes, offset, large } = event;
+  return new NodeEvent(event, { path, aclId, childCount, bytes, offset, large }, event, event);
 }
 
 /**
@@ -32,6 +40,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
   readonly cause: Cause;
   readonly aclId: number;
   declare readonly override?: Override;
+  declare readonly extension?: InstanceExtension;
   declare readonly wasVacant?: boolean;
   declare readonly isHidden?: boolean;
   readonly #childCount: number;
@@ -47,7 +56,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
     change: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
     node: NodeSnapshot,
     position: Pick<TreeEvent, 'revision' | 'ordinal'>,
-    override?: Override,
+    { override, extension }: InstanceData = {},
   ) {
     this.type = change.type;
     this.path = node.path;
@@ -60,6 +69,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
     this.#offset = node.offset;
     this.#large = node.large;
     if (override !== undefined) this.override = override;
+    if (extension !== undefined) this.extension = extension;
     if (change.wasVacant) this.wasVacant = true;
     if (change.isHidden) this.isHidden = true;
   }
@@ -91,10 +101,10 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
 
   /**
    * True if the event has none of the rarely used fields (`wasVacant`, `isHidden`, `override`,
-   * `large`), so the event history can store it in its compact form.
+   * `extension`, `large`), so the event history can store it in its compact form.
    */
   get isPlain(): boolean {
     if (this.wasVacant || this.isHidden) return false;
-    return this.#large === undefined && this.override === undefined;
+    return this.#large === undefined && this.override === undefined && this.extension === undefined;
   }
 }

@@ -56,7 +56,14 @@ export function toTreeNode(node: NodeRecord, state: TreeState, withData = true):
   const data = withData ? node.data : NO_DATA;
   const override = state.overrides.get(node.path);
   const treeNode = { path: node.path, data, stat: node.stat };
-  return override === undefined ? treeNode : { ...treeNode, override };
+  const extension = state.extensions.get(node.path);
+  if (override === undefined && extension === undefined) return treeNode;
+  // The extension is as private as the data, which is omitted if the client may not read it.
+  return {
+    ...treeNode,
+    ...(override && { override }),
+    ...(withData && extension && { extension }),
+  };
 }
 
 export function canRead(node: NodeRecord, principal: AclPrincipal | undefined): boolean {

@@ -53,6 +53,12 @@ export interface PlaceholderOptions extends PlaceholderSpec {
 
 export function endAllSessions(state: TreeState, context: EntryContext): void {
   const applyContext = new ApplyContext(state, INTERNAL_ENVELOPE, context);
+  // A managed instance outlives the restore, so it must not stay marked as a served suspect.
+  for (const { row } of [...state.suspects.records()].sort((a, b) =>
+    comparePaths(a.row.path, b.row.path),
+  ))
+    if (state.extensions.get(row.path)?.owner !== undefined)
+      applyContext.setData(state.nodes.get(row.path)!, row.data, 'restore');
   state.suspects.removeWhere(() => true);
   const getRetainedData = (node: NodeRecord) =>
     isInstance(node) ? markAsSuspect(node.data) : undefined;

@@ -4,10 +4,17 @@
  */
 
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
-import { buildInstance, decodeInstance, decodeSpec, SERVICES_ROOT } from '../codec/instance.js';
+import {
+  buildInstance,
+  decodeInstance,
+  decodeSpec,
+  deriveState,
+  SERVICES_ROOT,
+} from '../codec/instance.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import type { Instance } from '../model/instance.js';
+import type { InstanceExtension } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
 import { readStatField } from './node-row-allocator.js';
@@ -101,7 +108,9 @@ export class ServiceMembers {
       const node = nodes.get(path);
       const isListed =
         node !== undefined && (source === 'session' || this.#getMember(node)?.suspect === true);
-      const { state, tags } = this.#applyOverride(path, getReportedState(row));
+      const { state: ownState, tags } = getReportedState(row);
+      const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
+      const { state } = this.#applyOverride(path, { state: derived });
       return { state, tags, path, row, timedOutAt: time, isListed };
     });
   }
@@ -110,7 +119,8 @@ export class ServiceMembers {
    * Rebuilds a timed-out instance from the data saved before its timeout, flagged as suspect and
    * with any operator drain applied.
    */
-  toInstance({ path, data, revision, claimRevision }: SuspectRow): Instance {
+  toInstance(row: SuspectRow): Instance {
+    const { path, source, data, revision, claimRevision } = row;
     const { nodes, overrides } = this.#state;
     const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
     const defaultStatFields = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
@@ -120,7 +130,15 @@ export class ServiceMembers {
       incarnation: claimRevision,
     };
     const override = overrides.get(path);
-    return buildInstance({ ...spec, suspect: true }, { stat, ...(override && { override }) });
+    const extension = this.#getExtension(row);
+    return buildInstance(
+      { ...spec, suspect: true, ...(source === 'probe' && { isProbeSuspect: true }) },
+      { stat, ...(override && { override }), ...(extension && { extension }) },
+    );
+  }
+
+  #getExtension({ path, extension }: SuspectRow): InstanceExtension | undefined {
+    return extension ?? this.#state.extensions.get(path);
   }
 
   /**
@@ -154,10 +172,14 @@ export class ServiceMembers {
   }
 
   #getMember(node: NodeRecord): ServiceMember | undefined {
-    const revision = readStatField(node, 'modifyRevision');
+    const extension = this.#state.extensions.get(node.path);
+    const revision = Math.max(
+      readStatField(node, 'modifyRevision'),
+      extension?.health.revision ?? 0,
+    );
     let cacheEntry = this.#decoded.get(node);
     if (cacheEntry?.revision !== revision) {
-      cacheEntry = { revision, ...decodeMember(node) };
+      cacheEntry = { revision, ...decodeMember(node, extension) };
       this.#decoded.set(node, cacheEntry);
     }
     return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
@@ -169,9 +191,12 @@ export class ServiceMembers {
   }
 }
 
-function decodeMember(node: NodeRecord): { member?: ServiceMember } {
+function decodeMember(
+  node: NodeRecord,
+  extension: InstanceExtension | undefined,
+): { member?: ServiceMember } {
   const { path, data, stat } = node;
-  const instance = decodeInstance({ path, data, stat });
+  const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
   if (instance === undefined) return {};
   const { state, tags, suspect } = instance;
   return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };

@@ -31,6 +31,7 @@ import { isReapable } from './commands/node-writes.js';
 import type { RecordedDeparture } from './departed-instances.js';
 import type { EventHistoryPage } from './event-history.js';
 import type { HiddenNodes } from './hidden-nodes.js';
+import type { ReadonlyExtensionTable } from './instance-extensions.js';
 import type { OverridesRequest } from './instance-overrides.js';
 import {
   type AclPrincipal,
@@ -46,11 +47,11 @@ import {
 } from './node-listing.js';
 import type { RbacPolicy } from './rbac/policy.js';
 import {
+  type OwnerReview,
   previewRule,
   type RuleChange,
-  reviewSessions,
+  reviewOwners,
   type ServiceImpact,
-  type SessionReview,
 } from './rbac/revocation.js';
 import { ServiceMembers } from './service-instance-reader.js';
 import type { PlaceholderKind, SessionRecord } from './sessions.js';
@@ -144,6 +145,21 @@ export class TreeView {
   constructor(state: TreeState) {
     this.state = state;
     this.members = new ServiceMembers(state);
+  }
+
+  get extensions(): ReadonlyExtensionTable {
+    return this.state.extensions;
+  }
+
+  /** Yields the nodes of the managed instances of all namespaces. */
+  *managedNodes(): Iterable<TreeNode> {
+    for (const { row } of this.state.extensions.records())
+      if (row.extension.owner !== undefined) yield this.get(row.path)!;
+  }
+
+  /** Returns the reason if the host is in maintenance mode. */
+  hostMaintenance(root: string, host: string): string | undefined {
+    return this.state.hostMaintenance.get(root, host)?.reason;
   }
 
   get hidden(): HiddenNodes {
@@ -315,11 +331,11 @@ export class TreeView {
   }
 
   /**
-   * Yields each session and whether the current access rules require ending it or removing any of
-   * its instances. Sessions may open and close during the iteration.
+   * Yields the commands that remove the sessions and instances that the current access rules no
+   * longer allow, and undefined for each of the others. The state may change during the iteration.
    */
-  reviewAllSessions(time: number): Iterable<SessionReview> {
-    return reviewSessions(this.state, time);
+  reviewOwners(time: number): Iterable<OwnerReview> {
+    return reviewOwners(this.state, time);
   }
 
   get sessionCount(): number {

@@ -2,6 +2,7 @@
  * All tables of the replicated state, and the few mutations that span several of them. Everything
  * here except the event history is identical on every member at the same revision.
  */
+
 import { encodeAuthor } from '../codec/author.js';
 import { ByteWriter } from '../codec/byte-buffer.js';
 import type { OriginRow, VersionRow } from '../codec/checkpoint-row.js';
@@ -27,6 +28,7 @@ import { DepartureTable } from './departed-instances.js';
 import { DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EventHistory, type EventHistoryOptions } from './event-history.js';
 import { HiddenNodes } from './hidden-nodes.js';
+import { ExtensionTable, HostMaintenanceTable } from './instance-extensions.js';
 import { OverrideTable } from './instance-overrides.js';
 import {
   NO_DATA,
@@ -91,6 +93,8 @@ export class TreeState {
   readonly rbac = new RbacPolicy(this.tracker);
   readonly hidden: HiddenNodes = new HiddenNodes(this);
   readonly suspects = new SuspectTable(this.tracker);
+  readonly extensions = new ExtensionTable(this.tracker, this.nodes);
+  readonly hostMaintenance = new HostMaintenanceTable(this.tracker);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -102,6 +106,8 @@ export class TreeState {
     past: this.valueHistory,
     rule: this.rbac,
     suspect: this.suspects,
+    extension: this.extensions,
+    hostMaintenance: this.hostMaintenance,
   };
   /** The container and TTL nodes, which the leader may delete automatically. */
   readonly reapCandidates = new Set<NodeRecord>();

@@ -5,7 +5,7 @@
  *
  * - After a session timeout, a listed suspect's node is owned by a clientless placeholder session
  *   (`placeholder-sessions.ts`). An unlisted suspect has no node.
- * - After a health probe timeout, the node stays with its session. It is UP while listed, otherwise
+ * - After a health probe timeout, the node stays with its owner. It is UP while listed, otherwise
  *   DOWN.
  */
 
@@ -16,6 +16,7 @@ import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
 import { formatEndpoint } from './departed-instances.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { getExtensionBytes } from './instance-extensions.js';
 import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
 
 type SuspectRecord = RetainedRow<SuspectRow>;
@@ -74,14 +75,14 @@ export class SuspectTable {
    * Returns whether another timed-out instance fits within the table's count and byte limits, and
    * within its namespace's fair share of them.
    */
-  hasCapacity({ path, data }: Pick<SuspectRow, 'path' | 'data'>): boolean {
-    const root = extractNamespaceRoot(path);
+  hasCapacity(row: Pick<SuspectRow, 'path' | 'data' | 'extension'>): boolean {
+    const root = extractNamespaceRoot(row.path);
     const usage = {
       limit: SUSPECTS_MAX,
       used: this.size,
       usedByClient: this.#perNamespace.get(root),
     };
-    const fitsByteLimit = this.#bytes + data.length <= SUSPECT_BYTES_MAX;
+    const fitsByteLimit = this.#bytes + getSavedBytes(row) <= SUSPECT_BYTES_MAX;
     return fitsByteLimit && withinFairShare(usage, () => root === ROOT);
   }
 
@@ -116,9 +117,9 @@ export class SuspectTable {
     for (const { row } of [...this.records()]) if (matches(row)) this.remove(row.path);
   }
 
-  #adjustUsage({ path, data }: SuspectRow, delta: 1 | -1): void {
-    this.#perNamespace.add(extractNamespaceRoot(path), delta);
-    this.#bytes += delta * data.length;
+  #adjustUsage(row: SuspectRow, delta: 1 | -1): void {
+    this.#perNamespace.add(extractNamespaceRoot(row.path), delta);
+    this.#bytes += delta * getSavedBytes(row);
   }
 }
 
@@ -129,6 +130,10 @@ export class SuspectTable {
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
   const hostPort = decodeHostPort(data);
   return hostPort === undefined ? '' : `${extractNamespaceRoot(path)} ${formatEndpoint(hostPort)}`;
+}
+
+function getSavedBytes({ data, extension }: Pick<SuspectRow, 'data' | 'extension'>): number {
+  return data.length + (extension ? getExtensionBytes(extension) : 0);
 }
 
 function addTo(index: SuspectIndex, key: string, record: SuspectRecord): void {

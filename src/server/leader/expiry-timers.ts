@@ -14,7 +14,7 @@ import type { SessionId } from '../../model/id-types.js';
 import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
-import type { SessionReview } from '../../state/rbac/revocation.js';
+import type { OwnerReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/state-queries.js';
 import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
@@ -479,7 +479,7 @@ function toOverrideKey({ service, id, revision }: Omit<ExpireOverride, 'kind'>):
 }
 
 interface SessionReviewDeps {
-  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewAllSessions'> };
+  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewOwners'> };
   /**
    * Returns the leader's own wall-clock time. Log timestamps are not used, because they stay ahead
    * long after a leader had a wrong clock, and would expire tokens that all members still accept.
@@ -497,7 +497,7 @@ interface SessionReviewDeps {
 export function createSessionReviewer({ state, wallMs, propose }: SessionReviewDeps): () => void {
   /** Version of the access rules that the current or last scan checks against. */
   let rulesVersion: object | undefined;
-  let iterator: Iterator<SessionReview> | undefined;
+  let iterator: Iterator<OwnerReview> | undefined;
   let nextExpiry = Number.POSITIVE_INFINITY;
   /**
    * Start time of the current or last session scan. If the clock is set back before this time, the
@@ -513,7 +513,7 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
       scanStartTime = time;
       nextExpiry = rbac.nextTokenExpiry(time);
       iterator =
-        rbac.mode === 'enforce' ? state.tree.reviewAllSessions(time)[Symbol.iterator]() : undefined;
+        rbac.mode === 'enforce' ? state.tree.reviewOwners(time)[Symbol.iterator]() : undefined;
     }
     let remainingBudget = EXPIRIES_PER_TICK_MAX;
     for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0; i++) {
@@ -522,9 +522,8 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
         iterator = undefined;
         return;
       }
-      const { session, hasRevocations } = nextReview.value;
-      if (!hasRevocations) continue;
-      propose({ kind: 'reviewSession', session });
+      if (nextReview.value === undefined) continue;
+      propose(nextReview.value);
       remainingBudget--;
     }
   };

@@ -4,12 +4,15 @@
  * implementation. Its paths and service names are qualified with the namespace according to its
  * schema (`codec/command-schemas.ts`).
  */
+
 import { servicePath } from '../../codec/instance.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../model/command.js';
 import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { ROOT } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import {
+  authorizeHealthChange,
+  authorizeHostMaintenance,
   authorizeInstanceChange,
   authorizeRegister,
   authorizeSession,
@@ -17,6 +20,15 @@ import {
   authorizeWrite,
   requireGrant,
 } from '../rbac/required-permissions.js';
+import {
+  applyExpireCheck,
+  applyPutCheck,
+  applyRemoveCheck,
+  applyReportCheck,
+  applyReviewInstance,
+  applySetHostMaintenance,
+  applySetMaintenance,
+} from './instance-health.js';
 import { applyExpireOverride, applyOverride } from './instance-override.js';
 import { applyDeregister, applyRegister, applyUpdate } from './instance-registration.js';
 import { applyCreateNamespace, applyRemoveNamespace } from './namespace.js';
@@ -93,6 +105,13 @@ const COMMAND_HANDLERS: {
   register: { authorize: authorizeRegister, apply: applyRegister },
   updateInstance: { authorize: authorizeInstanceChange, apply: applyUpdate },
   deregister: { authorize: authorizeInstanceChange, apply: applyDeregister },
+  putCheck: { authorize: authorizeHealthChange, apply: applyPutCheck },
+  removeCheck: { authorize: authorizeHealthChange, apply: applyRemoveCheck },
+  reportCheck: { authorize: authorizeHealthChange, apply: applyReportCheck },
+  setMaintenance: { authorize: authorizeHealthChange, apply: applySetMaintenance },
+  setHostMaintenance: { authorize: authorizeHostMaintenance, apply: applySetHostMaintenance },
+  expireCheck: { authorize: requireLeader, apply: applyExpireCheck },
+  reviewInstance: { authorize: requireLeader, apply: applyReviewInstance },
   setOverride: { authorize: requireGrant('operate', serviceResource), apply: applyOverride },
   expireOverride: { authorize: requireLeader, apply: applyExpireOverride },
   setSettings: { authorize: requireGrant('operate', serviceResource), apply: applySettings },

@@ -3,6 +3,7 @@
  * identified by its incarnation: the revision at which it was made. A restarted server may replace
  * its own earlier registration, and requests that carry the old incarnation are then rejected.
  */
+
 import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
 import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
@@ -12,6 +13,13 @@ import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { formatEndpoint } from '../departed-instances.js';
 import type { NodeRecord } from '../node-table.js';
+import {
+  buildExtension,
+  checkExtension,
+  denyMember,
+  isCriticalManaged,
+  isReregistration,
+} from './managed-instances.js';
 import { checkCreatePath, ensureService } from './service-nodes.js';
 
 export function applyRegister(body: Register, context: ApplyContext): Outcome {
@@ -22,6 +30,10 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const { data, address, port } = body;
   const owner = body.isStatic ? NO_SESSION : context.session!.id;
   const existing = context.state.nodes.get(path);
+  const extension = buildExtension(body, context);
+  const isReplacement =
+    existing?.owner !== owner ||
+    (context.state.extensions.get(path)?.owner !== undefined && !isReregistration(body, context));
   const stat =
     existing === undefined
       ? context.create(ensureService(body.service, context), {
@@ -30,10 +42,17 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
           owner,
           ttlMs: 0,
           acl: [],
+          extension,
           incarnation: context.revision,
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
-      : context.takeOver(existing, { data, owner, endpoint: { address, port } });
+      : context.takeOver(existing, {
+          data,
+          owner,
+          extension,
+          isReplacement,
+          endpoint: { address, port },
+        });
   // Look up any operator override (drain or block). It is stored by instance id, so it also applies
   // to a new registration with that id.
   const override = context.state.overrides.get(path);
@@ -54,6 +73,11 @@ export function checkRegistration(
   if (isBlocked(override, context.time)) {
     return rejected('DENIED', `${path} ${describeBlock(override, context.time)}`);
   }
+  const extension = buildExtension(body, context);
+  const rejection =
+    (extension?.owner && denyMember(context)) ??
+    (extension && checkExtension(path, extension, context));
+  if (rejection !== undefined) return rejection;
   const existing = context.state.nodes.get(path);
   if (existing !== undefined) return checkTakeover(body, existing, context);
   const service = servicePath(body.service);
@@ -65,10 +89,7 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
   const node = context.state.nodes.get(path);
   if (node === undefined) return rejected('NO_NODE', path);
   if (node.stat.incarnation !== body.incarnation) return rejected('REPLACED', path);
-  const isAllowed =
-    isOwnedBySender(node, context) ||
-    (isOwnershipWaived(node, context) && context.hasPermission(WRITE, node));
-  if (!isAllowed) return rejected('DENIED', path);
+  if (!canChangeInstance(node, context)) return rejected('DENIED', path);
   const rejection =
     context.checkSuspectWrite(node) ?? context.checkQuota(path, body.data.length - node.dataLength);
   return rejection ?? { type: 'set', stat: context.setData(node, body.data) };
@@ -91,6 +112,9 @@ export function applyDeregister(body: Deregister, context: ApplyContext): Outcom
     isOwnedBySender(node, context) ||
     (isExternalRequest && context.hasPermission(DELETE, node.parent!));
   if (!isAllowed) return rejected('DENIED', path);
+  const isManaged = context.state.extensions.get(path)?.owner !== undefined;
+  const denial = isManaged && !isOperator ? denyMember(context) : undefined;
+  if (denial !== undefined) return denial;
   if (node.childCount > 0) return rejected('NOT_EMPTY', path);
   if (isOperator) {
     context.audit('deregister', `${body.service}/${body.id}`, body);
@@ -120,8 +144,8 @@ function checkTakeover(
 }
 
 /**
- * Returns ID_IN_USE unless the existing registration belongs to the same session, belongs to a
- * disconnected session, or has the same address and port.
+ * Returns ID_IN_USE unless the existing registration has the same owner, belongs to a disconnected
+ * session, is a managed instance with a critical check, or has the same address and port.
  */
 function checkIdInUse(
   body: Register,
@@ -130,6 +154,8 @@ function checkIdInUse(
 ): RejectedOutcome | undefined {
   const owner = context.state.ownerOf(existing);
   if (owner !== undefined && (owner === context.session || owner.detached)) return undefined;
+  if (isReregistration(body, context) || isCriticalManaged(existing.path, context))
+    return undefined;
   if (hasAddress(existing, body)) return undefined;
   const hostPort = decodeHostPort(existing.data);
   return rejected('ID_IN_USE', hostPort === undefined ? existing.path : formatEndpoint(hostPort));
@@ -142,6 +168,14 @@ export function hasAddress(
 ): boolean {
   const hostPort = decodeHostPort(data);
   return hostPort?.address === address && hostPort.port === port;
+}
+
+/** Returns whether ownership and the node's ACL allow the sender to change an instance. */
+export function canChangeInstance(node: NodeRecord, context: ApplyContext): boolean {
+  return (
+    isOwnedBySender(node, context) ||
+    (isOwnershipWaived(node, context) && context.hasPermission(WRITE, node))
+  );
 }
 
 /**

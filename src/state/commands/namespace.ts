@@ -37,6 +37,7 @@ export function applyRemoveNamespace(body: RemoveNamespace, context: ApplyContex
   rbac.removeAll(root.path);
   quotas.removeWithin(root.path);
   overrides.removeWithin(root.path);
+  context.state.hostMaintenance.removeWithin(root.path);
   context.state.suspects.removeWhere(({ path }) => extractNamespaceRoot(path) === root.path);
   valueHistory.removeNamespace(root.path);
   context.removeRoot(root);

@@ -30,6 +30,7 @@ import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-cont
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { countSubtree } from '../quotas.js';
+import { isCriticalManaged } from './managed-instances.js';
 
 const SUFFIX_DIGITS = 10;
 
@@ -45,7 +46,9 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
   const existingNode = nodes.get(path);
   if (existingNode !== undefined && !replacesSuspect(body, existingNode, context))
     return rejected('NODE_EXISTS', path);
-  if (parent.kind === 'ephemeral') return rejected('NO_CHILDREN_FOR_EPHEMERALS', path);
+  // The leader must be able to delete a managed instance, as it does an ephemeral node.
+  if (parent.kind === 'ephemeral' || context.state.extensions.get(parent.path)?.owner)
+    return rejected('NO_CHILDREN_FOR_EPHEMERALS', path);
   const isEphemeral = body.nodeKind === 'ephemeral';
   if (isEphemeral && context.session === undefined) return rejected('NO_SESSION', path);
   const rejection =
@@ -77,17 +80,19 @@ function checkCreateQuota(
 
 /**
  * Returns whether a create may replace the existing node because that node is a suspect (an
- * instance that timed out or was restored from a backup). Otherwise a ZooKeeper client, which
- * registers by creating a node, would get NODE_EXISTS until the suspect is removed.
+ * instance that timed out or was restored from a backup) or a critical managed instance. Otherwise
+ * a ZooKeeper client, which registers by creating a node, would get NODE_EXISTS until it is removed.
  */
 function replacesSuspect(
   { nodeKind }: Create,
   existingNode: NodeRecord,
-  { state, session }: ApplyContext,
+  context: ApplyContext,
 ): boolean {
-  const placeholderKind = state.ownerOf(existingNode)?.placeholderKind;
-  if (placeholderKind !== 'restore') return placeholderKind === 'loss';
-  return nodeKind === 'ephemeral' && session !== undefined;
+  const placeholderKind = context.state.ownerOf(existingNode)?.placeholderKind;
+  if (placeholderKind === 'loss') return true;
+  const isReplaceable =
+    placeholderKind === 'restore' || isCriticalManaged(existingNode.path, context);
+  return isReplaceable && nodeKind === 'ephemeral' && context.session !== undefined;
 }
 
 function formatSequenceSuffix(createCount: number): string {

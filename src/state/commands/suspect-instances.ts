@@ -9,6 +9,7 @@ import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import {
   decodeSpec,
+  deriveState,
   instancePath,
   isInstancePath,
   isServicesRoot,
@@ -25,6 +26,7 @@ import type {
 import type { DoneOutcome, RejectedOutcome, RemovedOutcome } from '../../model/command-outcome.js';
 import type { TreeEvent } from '../../model/event.js';
 import { asRevision, asSessionId } from '../../model/id-types.js';
+import type { InstanceExtension } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { DELETE } from '../../model/node.js';
 import { comparePaths, parentPath } from '../../model/path.js';
@@ -91,6 +93,44 @@ export function applyReportTimeout(
 }
 
 /**
+ * Replaces an instance's extension and emits one event. A check that times out makes an otherwise
+ * healthy managed instance a suspect, until none of its checks is timed out any more.
+ */
+export function changeHealth(
+  node: NodeRecord,
+  extension: InstanceExtension,
+  context: ApplyContext,
+): void {
+  const { suspects, extensions } = context.state;
+  const previous = extensions.get(node.path);
+  const row = suspects.get(node.path);
+  const timeoutMs = getExceededTimeoutMs(extension);
+  context.setExtension(node, extension);
+  if (row?.source === 'probe' && extension.owner !== undefined && timeoutMs === undefined) {
+    // This write ends the suspect, as any write of a client does (`endObsoleteSuspects`).
+    context.setData(node, row.data);
+    return;
+  }
+  const isNewSuspect = row === undefined && timeoutMs !== undefined && wasHealthy(node, previous);
+  const data = isNewSuspect
+    ? beginSuspect(node, { source: 'probe', timeoutMs }, context)
+    : undefined;
+  if (data === undefined) context.emit('healthChanged', node, 'client');
+  else context.setData(node, data, 'loss');
+}
+
+/** Returns the TTL of a check that has timed out, if the cluster times that check. */
+function getExceededTimeoutMs({ health, definitions }: InstanceExtension): number | undefined {
+  const check = health.checks.find(({ id, timedOut }) => timedOut && definitions.has(id));
+  return check && definitions.get(check.id)!.ttlMs;
+}
+
+function wasHealthy({ data }: NodeRecord, extension: InstanceExtension | undefined): boolean {
+  const spec = decodeSpec('', '', data);
+  return spec !== undefined && !spec.suspect && deriveState(spec.state, extension?.health) === 'UP';
+}
+
+/**
  * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
  * with the suspect flag added. Returns undefined if the instance does not qualify.
  */
@@ -101,15 +141,18 @@ function beginSuspect(
 ): Uint8Array | undefined {
   const { state, revision, time } = context;
   const { path, data, access } = node;
-  const { identities } = state.ownerOf(node)!;
-  if (!isInstance(node) || !state.suspects.hasCapacity(node)) return undefined;
+  const extension = state.extensions.get(path);
+  const { identities } = extension?.owner ?? state.ownerOf(node)!;
+  // The node of an instance whose probe timed out stays, and so does its extension.
+  const saved = { path, data, ...(source === 'session' && extension && { extension }) };
+  if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   if (!isStillAuthorized({ path, identities, claimRevision }, context)) return undefined;
   const markedData = markAsSuspect(data, { source });
   if (markedData === undefined) return undefined;
   const acl = access.entries;
-  const row = { path, source, revision, time, timeoutMs, claimRevision, data, acl, identities };
+  const row = { ...saved, source, revision, time, timeoutMs, claimRevision, acl, identities };
   state.suspects.add({ table: 'suspect', ...row });
   return markedData;
 }
@@ -163,7 +206,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { member } = context.envelope.origin;
   const owner = { member, namespace, quotaKey: quotaKey(identities), identities };
   createPlaceholderSession(owner, { id, placeholderKind: 'loss' }, context);
-  const claim = { owner: id, ttlMs: 0, incarnation: context.revision };
+  const claim = { owner: id, ttlMs: 0, incarnation: context.revision, extension: row.extension };
   context.create(service, { path, data, kind: 'ephemeral', acl, ...claim }, 'loss');
   context.sessionChange = { type: 'opened', session: id, epoch: 1 };
   return true;
@@ -173,16 +216,24 @@ function unlistSuspect({ path, source, data }: SuspectRow, context: ApplyContext
   const node = context.state.nodes.get(path);
   if (node === undefined) return;
   if (source === 'session') context.delete(node, 'loss');
-  else if (isListed(node)) context.setData(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
+  else if (isListed(node)) {
+    // A managed instance is DOWN without a marker, because its check is critical.
+    const isManaged = context.state.extensions.get(path)?.owner !== undefined;
+    context.setData(node, isManaged ? data : markAsSuspect(data, { state: 'DOWN' })!, 'loss');
+  }
 }
 
-function isListed({ data }: NodeRecord): boolean {
+export function isListed({ data }: NodeRecord): boolean {
   return decodeSpec('', '', data)?.suspect === true;
 }
 
 function endSuspect(row: SuspectRow, context: ApplyContext): void {
-  unlistSuspect(row, context);
-  context.state.suspects.remove(row.path);
+  const { nodes, extensions, suspects } = context.state;
+  const managedNode = extensions.get(row.path)?.owner && nodes.get(row.path);
+  // The leader's check timers follow events, and must notice that the suspect has ended.
+  if (managedNode && !isListed(managedNode)) context.emit('healthChanged', managedNode, 'loss');
+  else unlistSuspect(row, context);
+  suspects.remove(row.path);
 }
 
 /**
@@ -196,7 +247,7 @@ export function endObsoleteSuspects(context: ApplyContext): void {
   if (suspects.size === 0) return;
   // Iterate over a copy: removing a suspect appends events, which do not need to be checked.
   for (const event of [...context.events]) {
-    if (event.type === 'overridden') continue;
+    if (event.type === 'overridden' || event.type === 'healthChanged') continue;
     if (isInstancePath(event.path)) endByInstanceEvent(event, context);
     else if (isServiceDeleted(event))
       for (const { path } of suspects.inService(event.path)) suspects.remove(path);

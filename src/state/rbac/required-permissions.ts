@@ -4,6 +4,7 @@
  * error whether or not the node exists. Instances are the exception, because their owner determines
  * the required grant.
  */
+
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Verb } from '../../model/access.js';
@@ -18,12 +19,15 @@ import type {
   UpdateInstance,
 } from '../../model/command.js';
 import type { RejectedOutcome } from '../../model/command-outcome.js';
+import type { SetHostMaintenance } from '../../model/health-commands.js';
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
+import { type InstanceHealthChange, isProbeResult } from '../commands/instance-health.js';
 import { hasAddress } from '../commands/instance-registration.js';
+import { isCriticalManaged, isManagedBySender, isSentBy } from '../commands/managed-instances.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function requireGrant<Body>(verb: Verb, getResource: (body: Body, root: string) => string) {
@@ -42,14 +46,15 @@ export function authorizeSession(
 
 /**
  * Authorizes a registration. A static instance outlives its session and has no owner, so creating
- * or replacing one requires `operate`.
+ * or replacing one requires `operate`. A managed instance has an owner, so `register` suffices.
  */
 export function authorizeRegister(
   body: Register,
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const path = servicePath(body.service);
-  if (body.isStatic) return checkGrant(context, 'operate', path);
+  if (body.isStatic && body.extension?.host === undefined)
+    return checkGrant(context, 'operate', path);
   const denial = checkGrant(context, 'register', path);
   return denial === undefined && displacesStatic(body, context)
     ? checkGrant(context, 'operate', path)
@@ -57,13 +62,15 @@ export function authorizeRegister(
 }
 
 /**
- * Returns whether the registration would replace a static instance (one without a session). Returns
- * false if the request would fail with ID_IN_USE anyway, so that the client gets that error rather
- * than a permission error.
+ * Returns whether the registration would replace a static instance, or another identity's managed
+ * instance that has no critical check. Returns false if the request would fail with ID_IN_USE
+ * anyway, so that the client gets that error rather than a permission error.
  */
-function displacesStatic(body: Register, { state }: ApplyContext): boolean {
-  const existingNode = state.nodes.get(instancePath(body.service, body.id));
+function displacesStatic(body: Register, context: ApplyContext): boolean {
+  const path = instancePath(body.service, body.id);
+  const existingNode = context.state.nodes.get(path);
   if (existingNode === undefined || existingNode.owner !== NO_SESSION) return false;
+  if (isManagedBySender(path, context) || isCriticalManaged(path, context)) return false;
   return body.takeover || hasAddress(existingNode, body);
 }
 
@@ -79,19 +86,50 @@ export function authorizeInstanceChange(
 ): RejectedOutcome | undefined {
   const path = servicePath(body.service);
   const isOperator = body.incarnation === NO_INDEX || ('actor' in body && body.actor !== '');
-  if (isOperator) return checkGrant(context, 'operate', path);
+  return isOperator ? checkGrant(context, 'operate', path) : authorizeOwner(body, context);
+}
+
+/** Authorizes a change to the checks or the maintenance mode of an instance. */
+export function authorizeHealthChange(
+  body: InstanceHealthChange,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  return isProbeResult(body, context) ? undefined : authorizeOwner(body, context);
+}
+
+/**
+ * Authorizes a change to the maintenance mode of a host. Any client that may register a service can
+ * start it. Only the same identity or an operator can then change or end it.
+ */
+export function authorizeHostMaintenance(
+  { host }: SetHostMaintenance,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { state, root, envelope } = context;
+  const services = qualifyPath(root, SERVICES_ROOT);
+  const row = state.hostMaintenance.get(root, host);
+  const isOwn = row === undefined || isSentBy(row, context);
+  return isOwn && state.rbac.mayRegisterBelow(envelope.identities, services)
+    ? undefined
+    : checkGrant(context, 'operate', services);
+}
+
+type InstanceRef = Pick<Register, 'service' | 'id'>;
+
+function authorizeOwner(body: InstanceRef, context: ApplyContext): RejectedOutcome | undefined {
+  const path = servicePath(body.service);
   const registerDenial = checkGrant(context, 'register', path);
+  if (isManagedBySender(instancePath(body.service, body.id), context))
+    return registerDenial && checkGrant(context, 'operate', path) && registerDenial;
   if (!isOwnedByOther(body, context)) return registerDenial;
   const denial = checkGrant(context, 'operate', path);
   return denial && (registerDenial ?? denial);
 }
 
-function isOwnedByOther(
-  body: Deregister | UpdateInstance,
-  { state, envelope }: ApplyContext,
-): boolean {
-  const node = state.nodes.get(instancePath(body.service, body.id));
-  return node !== undefined && (node.owner === NO_SESSION || node.owner !== envelope.session);
+function isOwnedByOther({ service, id }: InstanceRef, context: ApplyContext): boolean {
+  const node = context.state.nodes.get(instancePath(service, id));
+  if (node === undefined) return false;
+  return node.owner === NO_SESSION || node.owner !== context.envelope.session;
 }
 
 export function authorizeTransaction(

@@ -4,8 +4,8 @@
  * set of identities recorded when it last connected or registered an instance.
  */
 
-import type { RemoveRule, SetRule } from '../../model/command.js';
-import type { SessionId } from '../../model/id-types.js';
+import type { RemoveRule, ReviewSession, SetRule } from '../../model/command.js';
+import type { ReviewInstance } from '../../model/health-commands.js';
 import { extractNamespaceRoot, toNamespaceName, toNamespaceRoot } from '../../model/namespace.js';
 import { lastPathSegment, ROOT } from '../../model/path.js';
 import { isTtlSessionName } from '../../model/session.js';
@@ -86,20 +86,40 @@ export function canKeepInstance(
   );
 }
 
-export interface SessionReview {
-  readonly session: SessionId;
-  readonly hasRevocations: boolean;
+/** Returns whether the path holds a managed instance that the policy no longer allows. */
+export function isRevokedInstance(
+  path: string,
+  { extensions, nodes }: TreeState,
+  { policy, time }: { readonly policy: RbacPolicy; readonly time: number },
+): boolean {
+  const identities = extensions.get(path)?.owner?.identities;
+  if (policy.mode !== 'enforce' || identities === undefined) return false;
+  const revision = nodes.get(path)!.stat.incarnation;
+  return (
+    hasInvalidToken({ identities, revision }, policy, time) ||
+    !canKeepInstance(path, identities, policy)
+  );
 }
 
-export function* reviewSessions(
-  { sessions, rbac: policy }: TreeState,
-  time: number,
-): Iterable<SessionReview> {
+/**
+ * Yields, for each session and each instance extension, the command that removes what the policy no
+ * longer allows, or undefined if there is nothing to remove.
+ */
+export function* reviewOwners(state: TreeState, time: number): Iterable<OwnerReview> {
+  const { sessions, extensions, rbac: policy } = state;
   for (const session of sessions.values()) {
     const { isSessionRevoked, nodes } = findRevokedResources(session, policy, time);
-    yield { session: session.id, hasRevocations: isSessionRevoked || nodes.length > 0 };
+    const hasRevocations = isSessionRevoked || nodes.length > 0;
+    yield hasRevocations ? { kind: 'reviewSession', session: session.id } : undefined;
+  }
+  for (const { row } of extensions.records()) {
+    const { path } = row;
+    const isRevoked = isRevokedInstance(path, state, { policy, time });
+    yield isRevoked ? { kind: 'reviewInstance', path } : undefined;
   }
 }
+
+export type OwnerReview = ReviewSession | ReviewInstance | undefined;
 
 export type RuleChange = SetRule | RemoveRule;
 
@@ -131,6 +151,14 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
     for (const node of nodes)
       if (isInstance(node) && !alreadyRevoked.has(node))
         revokedCounts.set(node.parent!, (revokedCounts.get(node.parent!) ?? 0) + 1);
+  }
+  const time = BEFORE_ANY_EXPIRY;
+  const roots = root === ROOT ? [ROOT, ...state.nodes.roots.map(({ path }) => path)] : [root];
+  for (const path of roots.flatMap((other) => state.extensions.findManaged(other, {}))) {
+    if (!isRevokedInstance(path, state, { policy: newPolicy, time })) continue;
+    if (isRevokedInstance(path, state, { policy: state.rbac, time })) continue;
+    const service = state.nodes.get(path)!.parent!;
+    revokedCounts.set(service, (revokedCounts.get(service) ?? 0) + 1);
   }
   return [...revokedCounts]
     .map(([service, count]) => {

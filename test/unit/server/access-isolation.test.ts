@@ -33,6 +33,8 @@ const INSTANCE_KEY = { service: 'web', id: 'a' };
  */
 const SECRET = 'hidden';
 const [NO_SESSION_ID, FIRST_REVISION, TERM] = [asSessionId(0), asRevision(1), asTerm(1)];
+const REGISTRATION = { ...INSTANCE_KEY, incarnation: asRevision(0) };
+const RESULT = { status: 'critical', output: '' } as const;
 const PAGE = { after: '', limit: 0 };
 
 const COMMANDS: Examples<CommandBody, 'kind'> = {
@@ -74,6 +76,20 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   },
   reportTimeout: { kind: 'reportTimeout', ...INSTANCE_KEY, timeoutMs: 10_000 },
   dropSuspects: { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO },
+  putCheck: { kind: 'putCheck', ...REGISTRATION, check: { id: 'db', kind: 'custom', ...RESULT } },
+  removeCheck: { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
+  reportCheck: { kind: 'reportCheck', ...REGISTRATION, checkId: 'db', result: RESULT },
+  setMaintenance: { kind: 'setMaintenance', ...REGISTRATION, isEnabled: true, reason: '' },
+  setHostMaintenance: { kind: 'setHostMaintenance', host: '10.0.0.1', isEnabled: true, reason: '' },
+  expireCheck: {
+    kind: 'expireCheck',
+    path: '/services/web/a',
+    checkId: 'db',
+    revision: FIRST_REVISION,
+    term: TERM,
+    action: 'deregister',
+  },
+  reviewInstance: { kind: 'reviewInstance', path: '/services/web/a' },
   skip: { kind: 'skip' },
   register: register('web', 'a', { isStatic: true }),
   updateInstance: {

@@ -30,8 +30,7 @@ describe('a change of access rules', () => {
     if (identity.startsWith('digest:')) driver.executeAs(identity, create('/services/web'));
     driver.executeAs(identity, body, session);
     const review = () => driver.apply({ kind: 'reviewSession', session: session! });
-    const hasLost = () =>
-      [...driver.tree.reviewAllSessions(0)].some((sessionReview) => sessionReview.hasRevocations);
+    const hasLost = () => [...driver.tree.reviewOwners(0)].some((command) => command !== undefined);
     return { driver, session: session!, review, hasLost };
   }
   const demoteToCaller = (name: string) => setRule(name, roleBinding('caller'));

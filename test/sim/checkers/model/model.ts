@@ -3,10 +3,12 @@
  * specifies. In black-box runs, where entries are not visible, events drive the model instead, and
  * it is used to evaluate what each known request would have done.
  */
+
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
 import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
+import type { HealthCommand } from '../../../../src/model/health-commands.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { parentPath } from '../../../../src/model/path.js';
@@ -145,6 +147,15 @@ export class Model {
         return { type: 'done' };
       case 'refuse':
         return body.rejection;
+      // The model does not track health checks, so it accepts the observed outcome.
+      case 'putCheck':
+      case 'removeCheck':
+      case 'reportCheck':
+      case 'setMaintenance':
+      case 'setHostMaintenance':
+      case 'expireCheck':
+      case 'reviewInstance':
+        return observedOutcome ?? { type: 'done' };
       default:
         return this.#applyCatalogCommand(body, context, observedOutcome);
     }
@@ -262,7 +273,8 @@ type CatalogOrSessionBody = Exclude<
       | ('create' | 'set' | 'delete' | 'transact' | 'deleteTree')
       | ('setAcl' | 'setQuota' | 'reap' | 'skip' | 'markDigest' | 'raiseVersion' | 'upgrade')
       | ('setRule' | 'removeRule' | 'createNamespace' | 'removeNamespace')
-      | ('refuse' | 'reviewSession' | 'forget');
+      | ('refuse' | 'reviewSession' | 'forget')
+      | HealthCommand['kind'];
   }
 >;
 type SessionBody = Exclude<

@@ -24,6 +24,7 @@ const EVENT_TYPE_CODES = {
   deleted: DELETED,
   changed: DATA_CHANGED,
   overridden: DATA_CHANGED,
+  healthChanged: DATA_CHANGED,
 } as const;
 
 export function triggersWatch(
@@ -83,7 +84,7 @@ export class ExpectedEvents {
 function toExpectedEvents({ type, path, revision: zxid }: TreeEvent): readonly ExpectedEvent[] {
   const nodeEvent: ExpectedEvent = { kind: EVENT_TYPE_CODES[type], path, zxid };
   const parent = parentPath(path);
-  if (type === 'changed' || type === 'overridden' || parent === undefined) return [nodeEvent];
+  if ((type !== 'created' && type !== 'deleted') || parent === undefined) return [nodeEvent];
   return [nodeEvent, { kind: CHILDREN_CHANGED, path: parent, zxid }];
 }
 

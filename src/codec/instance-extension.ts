@@ -1,0 +1,284 @@
+/** Codecs and validation for instance extensions, in commands and in checkpoint rows. */
+import {
+  CHECK_KINDS,
+  CHECK_STATUSES,
+  type CheckDefinition,
+  type CheckReport,
+  type CheckResult,
+  type CheckSpec,
+  type HealthCheck,
+  type Maintenance,
+  type Probe,
+  type ProbeTarget,
+} from '../model/health-check.js';
+import type { Revision } from '../model/id-types.js';
+import type {
+  CheckWrite,
+  ExtensionSpec,
+  InstanceExtension,
+  InstanceOwner,
+  ProtocolData,
+} from '../model/instance-extension.js';
+import {
+  CHECK_ID_BYTES_MAX,
+  CHECK_OUTPUT_BYTES_MAX,
+  CHECKS_PER_INSTANCE_MAX,
+} from '../model/limits.js';
+import {
+  COUNT,
+  type Field,
+  FLAG,
+  IDENTITIES,
+  oneOf,
+  PORT,
+  TEXT,
+  text,
+  validateCount,
+  validateSize,
+  validateText,
+} from './command-field-codecs.js';
+import {
+  CHECK_DURATION_MS_MAX,
+  CHECK_PROTOCOL_DATA_BYTES_MAX,
+  PROBE_BYTES_MAX,
+  PROTOCOL_DATA_BYTES_MAX,
+} from './limits.js';
+import { encodeWith, listOf, optional, structCodec, taggedUnionCodec } from './struct-codec.js';
+import { formatTooLarge } from './validation-error.js';
+
+const MARKER: Field<true | undefined> = {
+  write: (writer, value) => writer.bool(value === true),
+  read: (reader) => reader.bool() || undefined,
+};
+
+const PROBE_TEXT = text(PROBE_BYTES_MAX);
+
+type Header = { readonly name: string; readonly values: readonly string[] };
+const HEADER_LIST = listOf(structCodec<Header>({ name: PROBE_TEXT, values: listOf(PROBE_TEXT) }));
+const HEADERS: Field<Readonly<Record<string, readonly string[]>>> = {
+  write: (writer, headers) => {
+    const list = Object.entries(headers).map(([name, values]) => ({ name, values }));
+    HEADER_LIST.write(writer, list);
+  },
+  read: (reader) =>
+    Object.fromEntries(HEADER_LIST.read(reader).map(({ name, values }) => [name, values])),
+};
+
+const PROBE_TARGET = taggedUnionCodec<'kind', ProbeTarget>('kind', {
+  http: {
+    url: PROBE_TEXT,
+    method: PROBE_TEXT,
+    headers: HEADERS,
+    body: PROBE_TEXT,
+    followRedirects: FLAG,
+    tlsSkipVerify: FLAG,
+  },
+  tcp: { host: PROBE_TEXT, port: COUNT },
+  grpc: { host: PROBE_TEXT, port: COUNT, service: PROBE_TEXT, tls: FLAG, tlsSkipVerify: FLAG },
+});
+
+const DEFINITION = structCodec<CheckDefinition>({
+  ttlMs: COUNT,
+  deregisterAfterMs: COUNT,
+  probe: optional(
+    structCodec<Probe>({
+      target: PROBE_TARGET,
+      intervalMs: COUNT,
+      timeoutMs: COUNT,
+      successesBeforePassing: COUNT,
+      failuresBeforeCritical: COUNT,
+    }),
+  ),
+  protocolData: text(CHECK_PROTOCOL_DATA_BYTES_MAX),
+});
+
+export const CHECK_ID: Field<string> = { ...text(CHECK_ID_BYTES_MAX), validate: validateCheckId };
+
+export const HOST: Field<string> = { ...TEXT, validate: validateHost };
+
+const RESULT_FIELDS = {
+  status: oneOf(...CHECK_STATUSES),
+  output: text(CHECK_OUTPUT_BYTES_MAX),
+  timedOut: MARKER,
+};
+const REPORT_FIELDS = { id: CHECK_ID, kind: oneOf(...CHECK_KINDS), ...RESULT_FIELDS };
+
+export const CHECK_RESULT: Field<CheckResult> = {
+  ...structCodec<CheckResult>(RESULT_FIELDS),
+  validate: validateCheckResult,
+};
+
+export const CHECK_SPEC: Field<CheckSpec> = {
+  ...structCodec<CheckSpec>({ ...REPORT_FIELDS, definition: optional(DEFINITION) }),
+  validate: validateCheckSpec,
+};
+
+const PROTOCOL_DATA = optional(
+  structCodec<ProtocolData>({
+    protocol: oneOf('consul', 'eureka'),
+    json: text(PROTOCOL_DATA_BYTES_MAX),
+  }),
+);
+
+/**
+ * Creates a codec for an optional last field, which takes no bytes if it is absent. The encodings
+ * that predate the field therefore stay valid.
+ */
+export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
+  return {
+    write: (writer, value) => {
+      if (value !== undefined) field.write(writer, value);
+    },
+    read: (reader) => (reader.remaining === 0 ? undefined : field.read(reader)),
+  };
+}
+
+/** The last field of a registration. */
+export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
+  ...trailing(
+    structCodec<ExtensionSpec>({
+      checks: listOf(CHECK_SPEC, 1, CHECKS_PER_INSTANCE_MAX),
+      protocolData: PROTOCOL_DATA,
+      host: optional(HOST),
+      keepsOtherChecks: MARKER,
+    }),
+  ),
+  validate: (spec, _, { isStatic }: { readonly isStatic: boolean }) => {
+    if (spec?.host !== undefined && !isStatic) return 'a managed instance cannot have a session';
+    return spec && validateExtensionSpec(spec);
+  },
+};
+
+/** An extension with each check's data in one place, so that the order of a map cannot matter. */
+interface StoredExtension {
+  readonly revision: Revision;
+  readonly checks: readonly StoredCheck[];
+  readonly maintenance: readonly Maintenance[];
+  readonly protocolData: ProtocolData | undefined;
+  readonly owner: InstanceOwner | undefined;
+}
+
+interface StoredCheck {
+  readonly check: HealthCheck;
+  readonly definition: CheckDefinition | undefined;
+  readonly lastWrite: CheckWrite;
+}
+
+const STORED_EXTENSION = structCodec<StoredExtension>({
+  revision: COUNT,
+  checks: listOf(
+    structCodec<StoredCheck>({
+      check: structCodec<HealthCheck>({ ...REPORT_FIELDS, since: COUNT }),
+      definition: optional(DEFINITION),
+      lastWrite: structCodec<CheckWrite>({ revision: COUNT, hasResult: FLAG }),
+    }),
+    1,
+    CHECKS_PER_INSTANCE_MAX,
+  ),
+  maintenance: listOf(structCodec<Maintenance>({ scope: oneOf('instance', 'host'), reason: TEXT })),
+  protocolData: PROTOCOL_DATA,
+  owner: optional(structCodec<InstanceOwner>({ host: HOST, identities: IDENTITIES })),
+});
+
+export const EXTENSION: Field<InstanceExtension> = {
+  write: (writer, { health, definitions, writes, protocolData, owner }) => {
+    const checks = health.checks.map((check) => ({
+      check,
+      definition: definitions.get(check.id),
+      lastWrite: writes?.get(check.id) ?? { revision: health.revision, hasResult: true },
+    }));
+    STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
+  },
+  read: (reader) => {
+    const { revision, checks, maintenance, protocolData, owner } = STORED_EXTENSION.read(reader);
+    const definitions = new Map<string, CheckDefinition>();
+    for (const { check, definition } of checks)
+      if (definition) definitions.set(check.id, definition);
+    return {
+      health: { checks: checks.map(({ check }) => check), maintenance, revision },
+      definitions,
+      writes: new Map(checks.map(({ check, lastWrite }) => [check.id, lastWrite])),
+      ...(protocolData && { protocolData }),
+      ...(owner && { owner }),
+    };
+  },
+};
+
+/** Returns an error message if the checks or the protocol data of a registration are invalid. */
+export function validateExtensionSpec(spec: ExtensionSpec): string | undefined {
+  const { checks, protocolData, host } = spec;
+  if (checks.length > CHECKS_PER_INSTANCE_MAX)
+    return formatTooLarge(`${checks.length} checks, ${CHECKS_PER_INSTANCE_MAX} is the limit`);
+  for (const [index, check] of checks.entries()) {
+    const validationError = validateCheckSpec(check);
+    if (validationError !== undefined) return validationError;
+    if (checks.findIndex(({ id }) => id === check.id) !== index)
+      return `two checks have the id "${check.id}": give each its own`;
+    if (check.definition !== undefined && host === undefined)
+      return `check "${check.id}" has a definition, which only a managed instance may have`;
+  }
+  return (
+    validateText('protocol data', protocolData?.json ?? '', PROTOCOL_DATA_BYTES_MAX) ??
+    (host === undefined ? undefined : validateHost(host))
+  );
+}
+
+/** Returns an error message if a check's id, kind or result is invalid. */
+export function validateCheckReport(report: CheckReport): string | undefined {
+  if (!CHECK_KINDS.includes(report.kind))
+    return `check kind must be one of ${CHECK_KINDS.join(', ')}, got "${report.kind}"`;
+  return validateCheckId(report.id) ?? validateCheckResult(report);
+}
+
+function validateCheckId(id: string): string | undefined {
+  return id === ''
+    ? 'check id must not be empty'
+    : validateText('check id', id, CHECK_ID_BYTES_MAX);
+}
+
+function validateHost(host: string): string | undefined {
+  return host === '' ? 'host must not be empty' : validateText('host', host);
+}
+
+function validateCheckResult({ status, output, timedOut }: CheckResult): string | undefined {
+  if (!CHECK_STATUSES.includes(status))
+    return `check status must be one of ${CHECK_STATUSES.join(', ')}, got "${status}"`;
+  if (timedOut && status !== 'critical')
+    return `a check that timed out must be critical, got "${status}"`;
+  return validateText('check output', output, CHECK_OUTPUT_BYTES_MAX);
+}
+
+function validateCheckSpec(spec: CheckSpec): string | undefined {
+  const { definition } = spec;
+  const reportError = validateCheckReport(spec);
+  if (reportError !== undefined || definition === undefined) return reportError;
+  return (
+    validateDuration('check TTL', definition.ttlMs, 0) ??
+    validateDuration('deregistration delay', definition.deregisterAfterMs, 0) ??
+    validateText('check metadata', definition.protocolData, CHECK_PROTOCOL_DATA_BYTES_MAX) ??
+    (definition.probe && validateProbe(definition.probe))
+  );
+}
+
+function validateProbe(probe: Probe): string | undefined {
+  const { target } = probe;
+  return (
+    validateDuration('probe interval', probe.intervalMs, 1) ??
+    validateDuration('probe timeout', probe.timeoutMs, 1) ??
+    validateThreshold('successesBeforePassing', probe.successesBeforePassing) ??
+    validateThreshold('failuresBeforeCritical', probe.failuresBeforeCritical) ??
+    (target.kind === 'http'
+      ? undefined
+      : PORT.validate!(target.port, 'port', undefined as never)) ??
+    validateSize('probe', encodeWith(PROBE_TARGET, target).length, PROBE_BYTES_MAX)
+  );
+}
+
+function validateThreshold(name: string, count: number): string | undefined {
+  return count === 0 ? `${name} must be at least 1, got 0` : validateCount(name, count);
+}
+
+function validateDuration(name: string, ms: number, minMs: number): string | undefined {
+  if (Number.isInteger(ms) && ms >= minMs && ms <= CHECK_DURATION_MS_MAX) return undefined;
+  return `${name} must be an integer from ${minMs} to ${CHECK_DURATION_MS_MAX} ms, got ${ms}`;
+}

@@ -1,0 +1,205 @@
+/**
+ * The table of instance extensions: the checks, maintenance mode, protocol data and owner that are
+ * stored beside an instance's node. Invariant: a row exists only while its node does. An extension
+ * is immutable, so nodes and events share it.
+ */
+import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
+import type { ExtensionRow, HostMaintenanceRow } from '../codec/auxiliary-table-rows.js';
+import { EXTENSION } from '../codec/instance-extension.js';
+import { encodeWith } from '../codec/struct-codec.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
+import type { CheckDefinition, HealthCheck } from '../model/health-check.js';
+import type { Revision } from '../model/id-types.js';
+import type { InstanceExtension, ManagedFilter } from '../model/instance-extension.js';
+import { CHECK_OUTPUT_BYTES_MAX } from '../model/limits.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
+import { comparePaths, lastPathSegment, ROOT } from '../model/path.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { EXTENSION_BYTES_MAX, HOSTS_IN_MAINTENANCE_MAX } from './limits.js';
+import type { NodeTable } from './node-table.js';
+import { PathTable } from './path-keyed-table.js';
+
+type ExtensionRecord = RetainedRow<ExtensionRow>;
+
+/** A check whose timers the leader runs. */
+export interface TimedCheck
+  extends Pick<HealthCheck, 'status' | 'since'>,
+    Pick<CheckDefinition, 'ttlMs' | 'deregisterAfterMs'> {
+  readonly path: string;
+  readonly checkId: string;
+  /** The revision of the check's last write. */
+  readonly revision: Revision;
+  readonly incarnation: Revision;
+  readonly timedOut: boolean;
+  /** True if a member runs a probe for the check. */
+  readonly isProbed: boolean;
+}
+
+/** Returns the encoded size of an extension. */
+export const getExtensionBytes = memoizeWeak(
+  (extension: InstanceExtension) => encodeWith(EXTENSION, extension).length,
+);
+
+/**
+ * Returns the size that counts against the table's limit. Each check is charged for the longest
+ * output, so that a result never has to be rejected.
+ */
+function getChargedBytes(extension: InstanceExtension | undefined): number {
+  if (extension === undefined) return 0;
+  return extension.health.checks.reduce(
+    (bytes, { output }) => bytes + CHECK_OUTPUT_BYTES_MAX - output.length,
+    getExtensionBytes(extension),
+  );
+}
+
+export class ExtensionTable {
+  readonly #tracker: DirtyTracker;
+  readonly #nodes: NodeTable;
+  readonly #byPath = new Map<string, ExtensionRecord>();
+  /** The paths of the managed instances, by each of their `getIndexKeys`. */
+  readonly #index = new Map<string, Set<string>>();
+  readonly #bytesByNamespace = new UsageCounter();
+  #bytes = 0;
+
+  constructor(tracker: DirtyTracker, nodes: NodeTable) {
+    this.#tracker = tracker;
+    this.#nodes = nodes;
+  }
+
+  records(): Iterable<ExtensionRecord> {
+    return this.#byPath.values();
+  }
+
+  get(path: string): InstanceExtension | undefined {
+    return this.#byPath.size === 0 ? undefined : this.#byPath.get(path)?.row.extension;
+  }
+
+  /** Returns the sorted paths of the managed instances of a namespace that match the filter. */
+  findManaged(root: string, { host, id, checkId }: ManagedFilter): string[] {
+    const keys = [
+      toIndexKey(root, 'all'),
+      ...(host === undefined ? [] : [toIndexKey(root, 'host', host)]),
+      ...(id === undefined ? [] : [toIndexKey(root, 'id', id)]),
+      ...(checkId === undefined ? [] : [toIndexKey(root, 'check', checkId)]),
+    ];
+    const sets = keys.map((key) => this.#index.get(key) ?? new Set<string>());
+    const smallest = sets.reduce((a, b) => (b.size < a.size ? b : a));
+    return [...smallest].filter((path) => sets.every((set) => set.has(path))).sort(comparePaths);
+  }
+
+  /** Yields the checks that have a definition. The table may change during the iteration. */
+  *timedChecks(): Iterable<TimedCheck> {
+    for (const path of this.#byPath.keys()) yield* this.timedChecksAt(path);
+  }
+
+  timedChecksAt(path: string): TimedCheck[] {
+    const extension = this.get(path);
+    if (extension === undefined || extension.definitions.size === 0) return [];
+    const { incarnation } = this.#nodes.get(path)!.stat;
+    return extension.health.checks.flatMap(({ id: checkId, status, since, timedOut }) => {
+      const definition = extension.definitions.get(checkId);
+      if (definition === undefined) return [];
+      const { ttlMs, deregisterAfterMs, probe } = definition;
+      const { revision } = extension.writes!.get(checkId)!;
+      const check = { path, checkId, revision, incarnation, status, since };
+      return {
+        ...check,
+        timedOut: timedOut === true,
+        isProbed: probe !== undefined,
+        ttlMs,
+        deregisterAfterMs,
+      };
+    });
+  }
+
+  /** Returns whether the extension fits within the size limit and its namespace's fair share. */
+  hasCapacity(path: string, extension: InstanceExtension): boolean {
+    if (getChargedBytes(extension) <= getChargedBytes(this.get(path))) return true;
+    const root = extractNamespaceRoot(path);
+    const usedByClient = this.#bytesByNamespace.get(root);
+    const usage = { limit: EXTENSION_BYTES_MAX, used: this.#bytes, usedByClient };
+    return withinFairShare(usage, () => root === ROOT);
+  }
+
+  /** Sets the extension of a node, or removes it if `extension` is undefined. */
+  set(path: string, extension: InstanceExtension | undefined): void {
+    const record = this.#byPath.get(path);
+    if (record !== undefined) {
+      this.#tracker.markRemoved(record);
+      this.#byPath.delete(path);
+      this.#account(record.row, -1);
+    }
+    if (extension === undefined) return;
+    this.#tracker.addUnhashedBytes(getExtensionBytes(extension));
+    this.#tracker.markCreated(this.load({ table: 'extension', path, extension }));
+  }
+
+  load(row: ExtensionRow): TrackedRow {
+    const record = new RetainedRow(`x${row.path}`, row);
+    this.#byPath.set(row.path, record);
+    this.#account(row, 1);
+    return record;
+  }
+
+  #account(row: ExtensionRow, delta: 1 | -1): void {
+    const bytes = delta * getChargedBytes(row.extension);
+    this.#bytes += bytes;
+    this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);
+    for (const key of getIndexKeys(row)) {
+      const paths = this.#index.get(key) ?? new Set();
+      if (delta === 1) paths.add(row.path);
+      else paths.delete(row.path);
+      if (paths.size === 0) this.#index.delete(key);
+      else this.#index.set(key, paths);
+    }
+  }
+}
+
+/** The extension table without its mutators. Only log entries may change it. */
+export type ReadonlyExtensionTable = Omit<ExtensionTable, 'set' | 'load'>;
+
+function getIndexKeys({ path, extension: { owner, health } }: ExtensionRow): string[] {
+  if (owner === undefined) return [];
+  const root = extractNamespaceRoot(path);
+  return [
+    toIndexKey(root, 'all'),
+    toIndexKey(root, 'host', owner.host),
+    toIndexKey(root, 'id', lastPathSegment(path)),
+    ...health.checks.map(({ id }) => toIndexKey(root, 'check', id)),
+  ];
+}
+
+function toIndexKey(root: string, field: 'all' | 'host' | 'id' | 'check', value = ''): string {
+  return `${root} ${field} ${value}`;
+}
+
+/** The hosts that are in maintenance mode. A row's key is a path below its namespace's root. */
+export class HostMaintenanceTable extends PathTable<RetainedRow<HostMaintenanceRow>> {
+  constructor(tracker: DirtyTracker) {
+    super(tracker, HOSTS_IN_MAINTENANCE_MAX);
+  }
+
+  get(root: string, host: string): HostMaintenanceRow | undefined {
+    return this.byPath.get(toHostKey(root, host))?.row;
+  }
+
+  set(row: HostMaintenanceRow): void {
+    this.remove(row.root, row.host);
+    this.tracker.markCreated(this.load(row));
+  }
+
+  remove(root: string, host: string): void {
+    this.removeAt(toHostKey(root, host));
+  }
+
+  load(row: HostMaintenanceRow): TrackedRow {
+    const key = toHostKey(row.root, row.host);
+    const record = new RetainedRow(`m${key}`, row);
+    this.byPath.set(key, record);
+    return record;
+  }
+}
+
+function toHostKey(root: string, host: string): string {
+  return `${root === ROOT ? '' : root}/hosts/${host}`;
+}
