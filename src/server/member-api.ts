@@ -185,6 +185,8 @@ export interface AccessChecker {
    * rule change, so callers can detect changes by comparing references.
    */
   readonly rulesVersion: object;
+  /** Like `rulesVersion`, for the ACLs of nodes. Replacing an ACL emits no event. */
+  readonly aclVersion: object;
   /** True if authorization can depend on the client's address. */
   readonly dependsOnAddress: boolean;
   /** Returns the actor to record in the audit log for a client that claims the given name. */

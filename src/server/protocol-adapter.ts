@@ -139,6 +139,9 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     get rulesVersion() {
       return access.rulesVersion;
     },
+    get aclVersion() {
+      return access.aclVersion;
+    },
     get dependsOnAddress() {
       return access.dependsOnAddress;
     },

@@ -543,6 +543,10 @@ export class TreeView {
     return this.state.access.size > 0 || this.state.rbac.mode === 'enforce';
   }
 
+  get aclVersionToken(): object {
+    return this.state.aclVersionToken;
+  }
+
   /** Returns the ACL id and the creation revision of the node at a path. */
   accessAt(path: string): { readonly aclId: number; readonly since: Revision } | undefined {
     const node = this.state.nodes.get(path);

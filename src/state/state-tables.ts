@@ -83,6 +83,8 @@ export class TreeState {
   readonly nodes = new NodeTable();
   readonly sessions = new SessionTable();
   readonly access = new AccessTable();
+  /** An opaque object whose identity changes whenever a node's ACL is replaced. */
+  aclVersionToken: object = {};
   readonly version = new ClusterVersion(this.tracker);
   readonly origins = new OriginTable(this.tracker);
   readonly overrides = new OverrideTable(this.tracker);
@@ -197,6 +199,7 @@ export class TreeState {
     this.access.retain(access);
     this.access.release(node.access, this.history.compactRevision);
     node.access = access;
+    this.aclVersionToken = {};
   }
 
   addSession(session: SessionRecord): void {

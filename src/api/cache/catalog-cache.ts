@@ -49,8 +49,12 @@ export class CatalogCache implements CatalogReader<Principal> {
   readonly #context: CatalogCacheContext;
   /** Materialized views, keyed by principal and service. */
   readonly #materializers = new MaterializerCache();
-  /** For each catalog snapshot, the services that each reader may read. */
-  readonly #readableCache = new WeakMap<Services, Map<string, Services>>();
+  /** For each ACL version and catalog snapshot, the services that each reader may read. */
+  readonly #getReadableCache = memoizeWeak((_aclVersion: object) =>
+    memoizeWeak((_: Services) => new Map<string, Services>()),
+  );
+  /** The ACL version under which each service's view was last checked. */
+  readonly #checkedAclVersions = new WeakMap<Materializer<ServiceState>, object>();
   #stopSweeping: (() => void) | undefined;
 
   constructor(context: CatalogCacheContext) {
@@ -151,11 +155,26 @@ export class CatalogCache implements CatalogReader<Principal> {
     if (validationError !== undefined) throw validationError;
     const principal = this.#normalizePrincipal(reader);
     const key = JSON.stringify([service, principal.namespace ?? '', ...principal.identities]);
-    return this.#acquire(
-      key,
-      principal,
-      (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch),
-    );
+    const acquire = () =>
+      this.#acquire(key, principal, (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch));
+    const handle = acquire();
+    if (!this.#hasHiddenInstance(handle.materializer, principal)) return handle;
+    handle.materializer.close();
+    handle.release();
+    return acquire();
+  }
+
+  /** Returns whether an ACL that was set since the last call hides an instance of the view. */
+  #hasHiddenInstance(materializer: Materializer<ServiceState>, reader: Principal): boolean {
+    const { access } = this.#context.service;
+    const checkedVersion = this.#checkedAclVersions.get(materializer) ?? access.aclVersion;
+    this.#checkedAclVersions.set(materializer, access.aclVersion);
+    if (checkedVersion === access.aclVersion || reader.identities[0] === LOCAL_MEMBER_IDENTITY)
+      return false;
+    const root = resolveNamespaceRoot(reader);
+    const isHidden = ({ service, id }: Instance) =>
+      !access.isVisibleByAcl(reader.identities, qualifyPath(root, instancePath(service, id)));
+    return materializer.getState().instances.some(isHidden);
   }
 
   /**
@@ -215,8 +234,7 @@ export class CatalogCache implements CatalogReader<Principal> {
 
   #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {
     const { access } = this.#context.service;
-    const servicesByReader = this.#readableCache.get(allServices) ?? new Map<string, Services>();
-    this.#readableCache.set(allServices, servicesByReader);
+    const servicesByReader = this.#getReadableCache(access.aclVersion)(allServices);
     const key = identities.join(' ');
     const cachedServices = servicesByReader.get(key);
     if (cachedServices !== undefined) return cachedServices;

@@ -67,17 +67,20 @@ class CacheEntry implements CachedService {
   readonly #subscription: ReturnType<CatalogCache['watch']>;
   /** Identifies the version of the RBAC rules under which the service was cached. */
   readonly #policyVersion: object;
+  readonly #aclVersion: object;
   wasUsed = true;
 
   constructor(access: AccessChecker, subscription: ReturnType<CatalogCache['watch']>) {
     this.#access = access;
     this.#subscription = subscription;
     this.#policyVersion = access.rulesVersion;
+    this.#aclVersion = access.aclVersion;
   }
 
   get instances(): Instances | undefined {
     this.wasUsed = true;
-    if (this.#access.rulesVersion !== this.#policyVersion || this.#access.dependsOnAddress)
+    const { rulesVersion, aclVersion, dependsOnAddress } = this.#access;
+    if (rulesVersion !== this.#policyVersion || aclVersion !== this.#aclVersion || dependsOnAddress)
       return undefined;
     try {
       return this.#subscription.getState().instances;

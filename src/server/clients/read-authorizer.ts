@@ -116,6 +116,10 @@ export class ReadAuthorizer implements AccessChecker {
     return this.#state.tree.rbac.versionToken;
   }
 
+  get aclVersion(): object {
+    return this.#state.tree.aclVersionToken;
+  }
+
   /**
    * Whether authorization depends on client addresses. Also true in report mode, where denials must
    * name the affected client.

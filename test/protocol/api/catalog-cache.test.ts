@@ -249,6 +249,20 @@ test('a read of the whole catalog omits an instance whose ACL hides it from the 
   expect(await seenBy('digest:ann:x')).toEqual(['open', 'hidden', 'later']);
 });
 
+test('cached lists omit an instance as soon as an ACL hides it, without another change', async () => {
+  for (const id of ['open', 'hidden'])
+    await client.register('cached', { port: 1, address: '10.0.0.1' }, { id });
+  const readLists = async () => [
+    instanceIds({ instances: (await cache.readAll(READER)).services.get('cached')! }),
+    instanceIds(await cache.read('cached', READER)),
+  ];
+  expect(await readLists()).toEqual(Array(2).fill(['open', 'hidden']));
+  await client.setAcl('/services/cached/hidden', [
+    { scheme: 'digest', id: 'ann:x', permissions: 31 },
+  ]);
+  expect(await readLists()).toEqual([['open'], ['open']]);
+});
+
 /**
  * The blocking query index must be the same on every member. A load balancer spreads one client's
  * queries over all members, and with differing indexes they would return immediately instead of

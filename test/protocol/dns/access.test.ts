@@ -35,6 +35,14 @@ async function countReportedDenials(): Promise<number> {
   return Number(/^rollcall_access_denials_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
+test('a service that an ACL hides looks like one that does not exist, even if it was cached', async () => {
+  await client.register('secret.us', { port: 80, address: '10.0.0.4' }, { static: true });
+  const names = ['secret.us', '_grpc_config.secret.us', 'us', 'canary.secret.us'];
+  expect(await responseCodes(...names)).toEqual(['NOERROR', 'NOERROR', 'NOERROR', 'NXDOMAIN']);
+  await client.setAcl('/services/secret.us', [{ scheme: 'digest', id: 'ann:x', permissions: 31 }]);
+  expect(await responseCodes(...names)).toEqual(Array(4).fill('NXDOMAIN'));
+});
+
 test('in report mode, DNS queries are not refused but would-be denials are counted', async () => {
   const before = await countReportedDenials();
   await client.admin.access.setMode('report');

@@ -24,6 +24,7 @@ const ALLOW_ALL_AUTHORIZER = {
   expiringTokens: () => [],
   issuers: new Map(),
   rulesVersion: {},
+  aclVersion: {},
   dependsOnAddress: false,
 };
 
