@@ -125,7 +125,8 @@ test('the passing and tag filters, and case-insensitive service names, work as i
 
 test.each([
   ['/v1/health/service/web?wait=4', 400, ['Invalid wait time', '4']],
-  ['/v1/health/service/web?filter=Service.Port==1', 400, ['filter']],
+  ['/v1/health/service/web?filter=Port==1', 400, ['filter', 'Port']],
+  ['/v1/health/service/web?passing=maybe', 400, ['passing', 'maybe']],
   ['/v1/health/service/web?dc=dc2', 500, ['No path to datacenter']],
   ['/v1/health/service/web?token=rct_none.x', 403, []],
   ['/v1/health/service/web?stale&consistent', 400, ['stale', 'consistent']],
@@ -137,9 +138,10 @@ test.each([
   expect(response.body).toMatchSnapshot();
 });
 
-test('the Consul API serves agent info, the leader, datacenters and nodes', async () => {
+test('the Consul API serves agent info, the leader, peers, datacenters and nodes', async () => {
   expect((await consul.request('/v1/agent/self')).body.Config.Datacenter).toBe('dc1');
   expect((await consul.request('/v1/status/leader')).body).toMatch(/^127\.0\.0\.1:8300$/);
+  expect((await consul.request('/v1/status/peers')).body).toEqual(['127.0.0.1:8300']);
   expect((await consul.request('/v1/catalog/datacenters')).body).toEqual(['dc1']);
   const nodes = await consul.request('/v1/catalog/nodes');
   expect(nodes.body.map(({ Node }: { Node: string }) => Node)).toEqual(['10.0.0.1']);

@@ -1,5 +1,6 @@
 /** Tests Consul's consistency modes and leader headers in a cluster of three members. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
 import type { Service } from '../../../src/server/member-api.js';
@@ -74,6 +75,12 @@ test('a member without a leader says so, serves stale queries, and fails consist
   const { watches } = follower.service.status();
   const blocked = send(`kv/app/a?consistent&index=${index}&wait=10m`);
   await eventually(() => follower.service.status().watches > watches);
+  const { index: listIndex } = await send('health/service/web');
+  const waitForChange = vi.spyOn(CatalogCache.prototype, 'waitForChange');
+  const blockedList = send(`health/service/web?consistent&index=${listIndex}&wait=10m`);
+  await eventually(() => waitForChange.mock.calls.length > 0);
+  const listWait = waitForChange.mock.results[0]!.value;
+  waitForChange.mockRestore();
 
   cluster.isolate(follower.name);
   await eventually(() => !follower.service.status().hasQuorum);
@@ -82,11 +89,12 @@ test('a member without a leader says so, serves stale queries, and fails consist
     expect([path, status, headers['x-consul-knownleader']]).toEqual([path, 200, 'false']);
     expect(Number(headers['x-consul-lastcontact'])).toBeGreaterThanOrEqual(CONFIRMATION_AGE_MS_MAX);
   }
-  // The query stops waiting without the adapter's clock being advanced.
+  // The queries stop waiting without the adapter's clock being advanced.
+  await listWait;
   await eventually(() => follower.service.status().watches === watches);
   const failing = [...lists.map((path) => `${path}?consistent`), 'kv/app/a'].map(send);
   const responses = await time.advanceUntil(
-    Promise.all([...failing, blocked, follower.kv.put('app/a', 'old')]),
+    Promise.all([...failing, blocked, blockedList, follower.kv.put('app/a', 'old')]),
   );
-  expect(responses.map(({ status }) => status)).toEqual(Array(7).fill(500));
+  expect(responses.map(({ status }) => status)).toEqual(Array(8).fill(500));
 });

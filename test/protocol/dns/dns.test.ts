@@ -63,6 +63,44 @@ test('DNS responses reflect each registration and deregistration from the next q
   expect(await query('web.elsewhere', 'A')).toMatchObject({ rcode: 'REFUSED' });
 });
 
+test("Consul's names resolve with and without the datacenter and the label service", async () => {
+  const registration = await client.register('api', { port: 81, address: '10.0.3.1' });
+  for (const name of ['api.service', 'api.service.dc1', '0a000301.addr', '0a000301.addr.dc1'])
+    expect(recordData(await query(`${name}.consul`, 'A')), name).toEqual(['10.0.3.1']);
+  const target = '0a000301.addr.dc1.consul';
+  for (const name of ['_api._tcp', '_api._tcp.dc1', '_api._tcp.service', '_api._tcp.service.dc1'])
+    expect(await query(`${name}.consul`, 'SRV'), name).toMatchObject({
+      answers: [{ data: { port: 81, target } }],
+      additionals: [{ name: target, data: '10.0.3.1' }],
+    });
+  for (const name of ['api', 'api.dc1', 'api.query'])
+    expect(await query(`${name}.consul`, 'A'), name).toMatchObject({
+      rcode: 'NXDOMAIN',
+      authorities: [{ type: 'SOA', name: 'consul' }],
+    });
+  expect(await query('api.service.dc2.consul', 'A')).toMatchObject({ rcode: 'SERVFAIL' });
+  await registration.close();
+});
+
+test('the zone consul has an SOA record, and its inner names exist for QNAME minimisation', async () => {
+  expect((await query('consul', 'SOA')).answers).toMatchObject([{ type: 'SOA', name: 'consul' }]);
+  for (const name of ['dc1', 'service', 'service.dc1', 'addr.dc1', '_tcp'])
+    expect(await query(`${name}.consul`, 'A'), name).toMatchObject({
+      rcode: 'NOERROR',
+      answers: [],
+    });
+});
+
+test('an instance with a host name is an SRV target, and has no address record', async () => {
+  const registration = await client.register('named', { port: 81, address: 'host.example.com' });
+  expect(await query('_named._tcp.consul', 'SRV')).toMatchObject({
+    answers: [{ data: { port: 81, target: 'host.example.com' } }],
+    additionals: [],
+  });
+  expect(await query('named.service.consul', 'A')).toMatchObject({ rcode: 'NOERROR', answers: [] });
+  await registration.close();
+});
+
 test.each([
   ['my_web_app', '10.0.2.1'],
   ['my-batch-job', '10.0.2.2'],

@@ -4,6 +4,7 @@ import { asRevision } from '../../../../src/model/id-types.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instance-selection.js';
 import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/name-parser.js';
 import { instance } from '../../../support/instance.js';
+import { consulInstance } from '../../../support/protocols/consul/instance.js';
 
 function createServiceIndex(...services: string[]): ServiceIndex {
   return {
@@ -94,6 +95,29 @@ test.each(['a', 'b', 'c'])(
     expect(selectIds(primaries, 'primary')).toBe(latest);
   },
 );
+
+test.each(['primary', 'first'])(
+  'a Consul tag named "%s" selects all healthy instances that have it',
+  (tag) => {
+    const tagged = consulInstance({ tags: [tag, 'master'] });
+    const instances = [
+      consulInstance({ tags: ['replica'] }),
+      { ...tagged, id: 'a' },
+      { ...tagged, id: 'b', suspect: true as const },
+      { ...tagged, id: 'c' },
+    ];
+    expect(selectIds(instances, tag)).toBe('ac');
+  },
+);
+
+test('a DNS label matches each of several Consul tags with the same name', () => {
+  const instances = [{ ...consulInstance({ tags: ['env=A', 'env=b'] }), id: 'a' }];
+  expect(['env=a', 'env=b', 'env=c'].map((tag) => selectIds(instances, tag))).toEqual([
+    'a',
+    'a',
+    '',
+  ]);
+});
 
 test('a DNS label matches a tag by name, by name and value, or a role by its value alone', () => {
   const tagged = withOverrides({
