@@ -18,13 +18,15 @@ import type { OwnerReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/state-queries.js';
 import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
+import { CreditedClock, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export type TimedSession = Pick<
   SessionInfo,
   'id' | 'epoch' | 'timeoutMs' | 'graceMs' | 'detached' | 'lastRevision'
 >;
 
-interface ExpiryTimer {
+interface ExpiryTimer extends WheelTimer {
+  readonly session: SessionId;
   epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
@@ -38,8 +40,6 @@ interface ExpiryTimer {
    * while the client is connected.
    */
   graceDeadline: number;
-  /** The timer wheel slot in which the session is checked next. */
-  slot: number;
   /**
    * True once the session's expiry has been proposed. From then on, its heartbeats are no longer
    * acknowledged.
@@ -60,9 +60,8 @@ export interface DueSession {
 }
 
 export class SessionExpiryWheel {
-  readonly #tickMs: number;
   readonly #timers = new Map<SessionId, ExpiryTimer>();
-  readonly #wheel = new Map<number, Set<SessionId>>();
+  readonly #wheel: TimerWheel<ExpiryTimer>;
   /**
    * Times of recent client disconnects of sessions that have a grace period, oldest first. Used to
    * detect a mass disconnect.
@@ -76,8 +75,6 @@ export class SessionExpiryWheel {
    */
   readonly #closedWithoutGrace = new Set<SessionId>();
   #massCloseUntil = 0;
-  #now = 0;
-  #nextSlot = 0;
   #graceSessions = 0;
   #longestGraceMs = 0;
   /**
@@ -88,7 +85,7 @@ export class SessionExpiryWheel {
   #graceSuspendedUntil = 0;
 
   constructor(tickMs: number) {
-    this.#tickMs = tickMs;
+    this.#wheel = new TimerWheel(tickMs, (timer) => Math.min(timer.deadline, timer.graceDeadline));
   }
 
   get count(): number {
@@ -97,7 +94,7 @@ export class SessionExpiryWheel {
 
   /** Milliseconds since this member became the leader, excluding process pauses. */
   get now(): number {
-    return this.#now;
+    return this.#wheel.now;
   }
 
   /**
@@ -116,7 +113,7 @@ export class SessionExpiryWheel {
   isSilent(session: SessionId): boolean {
     const timer = this.#timers.get(session);
     if (timer === undefined || this.#closed.has(session)) return false;
-    return timer.deadline - this.#now <= timer.timeoutMs / 2;
+    return timer.deadline - this.now <= timer.timeoutMs / 2;
   }
 
   /**
@@ -124,11 +121,11 @@ export class SessionExpiryWheel {
    * about to be proposed.
    */
   isOverdue(session: SessionId): boolean {
-    return this.isSilent(session) && this.#timers.get(session)!.deadline <= this.#now;
+    return this.isSilent(session) && this.#timers.get(session)!.deadline <= this.now;
   }
 
   get isGraceSuspended(): boolean {
-    return this.#now < this.#graceSuspendedUntil;
+    return this.now < this.#graceSuspendedUntil;
   }
 
   /**
@@ -151,9 +148,9 @@ export class SessionExpiryWheel {
   start(session: TimedSession): void {
     this.end(session.id);
     const { epoch, timeoutMs, graceMs } = session;
-    const graceDeadline = session.detached && graceMs > 0 ? this.#now + graceMs : Infinity;
-    const deadline = this.#now + timeoutMs;
-    const state = { slot: 0, isExpiring: false, droppedEpoch: 0 };
+    const graceDeadline = session.detached && graceMs > 0 ? this.now + graceMs : Infinity;
+    const deadline = this.now + timeoutMs;
+    const state = { session: session.id, slot: 0, isExpiring: false, droppedEpoch: 0 };
     const timer = { epoch, timeoutMs, graceMs, deadline, graceDeadline, ...state };
     this.#timers.set(session.id, timer);
     if (graceDeadline !== Infinity) this.#closed.add(session.id);
@@ -162,7 +159,7 @@ export class SessionExpiryWheel {
       this.#longestTimeoutMs = Math.max(this.#longestTimeoutMs, timeoutMs);
     }
     this.#longestGraceMs = Math.max(this.#longestGraceMs, graceMs);
-    this.#schedule(session.id, timer);
+    this.#wheel.schedule(timer);
   }
 
   end(session: SessionId): void {
@@ -172,7 +169,7 @@ export class SessionExpiryWheel {
     this.#closed.delete(session);
     this.#closedWithoutGrace.delete(session);
     if (timer.graceMs > 0) this.#graceSessions--;
-    this.#wheel.get(timer.slot)?.delete(session);
+    this.#wheel.cancel(timer);
   }
 
   /**
@@ -183,7 +180,7 @@ export class SessionExpiryWheel {
   touch(session: SessionId, epoch: number): boolean {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.isExpiring || timer.epoch !== epoch) return false;
-    timer.deadline = this.#now + timer.timeoutMs;
+    timer.deadline = this.now + timer.timeoutMs;
     return true;
   }
 
@@ -212,9 +209,9 @@ export class SessionExpiryWheel {
   detached(session: SessionId, epoch: number): void {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.epoch !== epoch || this.isGraceSuspended) return;
-    timer.graceDeadline = this.#now + timer.graceMs;
+    timer.graceDeadline = this.now + timer.graceMs;
     this.#closed.add(session);
-    this.#schedule(session, timer);
+    this.#wheel.schedule(timer);
   }
 
   /**
@@ -222,7 +219,7 @@ export class SessionExpiryWheel {
    * not expire sessions.
    */
   advance(elapsedMs: number): void {
-    this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
+    this.#wheel.advance(elapsedMs);
   }
 
   /**
@@ -230,15 +227,9 @@ export class SessionExpiryWheel {
    * touched.
    */
   findDue(limit: number): DueSession[] {
-    const dueSessions: DueSession[] = [];
-    const currentSlot = Math.floor(this.#now / this.#tickMs);
-    for (; this.#nextSlot <= currentSlot; this.#nextSlot++) {
-      const slot = this.#wheel.get(this.#nextSlot);
-      if (slot !== undefined && !this.#drainSlot(slot, limit, dueSessions)) break;
-      this.#wheel.delete(this.#nextSlot);
-    }
-    for (const { session } of dueSessions) this.#scheduleRecheck(session);
-    return dueSessions;
+    return this.#wheel.findDue(limit).map((timer) => {
+      return { session: timer.session, epoch: timer.epoch, cause: this.#getExpiryCause(timer)! };
+    });
   }
 
   /**
@@ -253,50 +244,9 @@ export class SessionExpiryWheel {
     return true;
   }
 
-  /**
-   * Collects the due sessions of a wheel slot and reschedules the others. Returns false if `limit`
-   * was reached first.
-   */
-  #drainSlot(slot: Set<SessionId>, limit: number, dueSessions: DueSession[]): boolean {
-    for (const session of slot) {
-      if (dueSessions.length >= limit) return false;
-      slot.delete(session);
-      const timer = this.#timers.get(session)!;
-      const cause = this.#getExpiryCause(timer);
-      if (cause === undefined) this.#schedule(session, timer);
-      else dueSessions.push({ session, epoch: timer.epoch, cause });
-    }
-    return true;
-  }
-
   #getExpiryCause(timer: ExpiryTimer): 'expiry' | 'grace' | undefined {
-    if (timer.deadline <= this.#now) return 'expiry';
-    return timer.graceDeadline <= this.#now ? 'grace' : undefined;
-  }
-
-  /**
-   * Schedules an overdue session to be checked again soon, because the leadership confirmation that
-   * must precede its expiry may fail.
-   */
-  #scheduleRecheck(session: SessionId): void {
-    const timer = this.#timers.get(session)!;
-    timer.slot = this.#nextSlot + RECHECK_TICKS;
-    this.#getOrCreateSlot(timer.slot).add(session);
-  }
-
-  #schedule(session: SessionId, timer: ExpiryTimer): void {
-    this.#wheel.get(timer.slot)?.delete(session);
-    const earliestDeadline = Math.min(timer.deadline, timer.graceDeadline);
-    timer.slot = Math.max(Math.ceil(earliestDeadline / this.#tickMs), this.#nextSlot);
-    this.#getOrCreateSlot(timer.slot).add(session);
-  }
-
-  #getOrCreateSlot(slotNumber: number): Set<SessionId> {
-    const existingSlot = this.#wheel.get(slotNumber);
-    if (existingSlot !== undefined) return existingSlot;
-    const slot = new Set<SessionId>();
-    this.#wheel.set(slotNumber, slot);
-    return slot;
+    if (timer.deadline <= this.now) return 'expiry';
+    return timer.graceDeadline <= this.now ? 'grace' : undefined;
   }
 
   /**
@@ -304,8 +254,8 @@ export class SessionExpiryWheel {
    * grace periods are cancelled (contract 6).
    */
   #countDrop(): void {
-    this.#drops.push(this.#now);
-    const windowStart = this.#now - this.#longestGraceMs;
+    this.#drops.push(this.now);
+    const windowStart = this.now - this.#longestGraceMs;
     while (this.#drops.length > 0 && this.#drops[0]! < windowStart) this.#drops.shift();
     if (this.#isMassDisconnect(this.#drops.length)) this.#suspendGraces();
   }
@@ -315,13 +265,13 @@ export class SessionExpiryWheel {
    * ZooKeeper clients.
    */
   #closeWithoutGrace(session: SessionId, { timeoutMs }: ExpiryTimer): void {
-    if (this.#now < this.#massCloseUntil) return;
+    if (this.now < this.#massCloseUntil) return;
     this.#closed.add(session);
     const closed = this.#closedWithoutGrace.add(session);
     if (!this.#isMassDisconnect(closed.size, this.count - this.#graceSessions)) return;
     for (const closedSession of closed) this.#closed.delete(closedSession);
     closed.clear();
-    this.#massCloseUntil = this.#now + timeoutMs;
+    this.#massCloseUntil = this.now + timeoutMs;
   }
 
   #isMassDisconnect(disconnectedCount: number, sessions = this.#graceSessions): boolean {
@@ -341,12 +291,9 @@ export class SessionExpiryWheel {
         timer.graceDeadline = Infinity;
         if (timer.graceMs > 0) this.#closed.delete(session);
       }
-    this.#graceSuspendedUntil = this.#now + this.#longestTimeoutMs;
+    this.#graceSuspendedUntil = this.now + this.#longestTimeoutMs;
   }
 }
-
-/** Number of session ticks after which a due session that has not ended is reported again. */
-const RECHECK_TICKS = 10;
 
 interface ReaperDeps {
   readonly state: { readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides'> };
@@ -388,12 +335,13 @@ export class Reaper {
   #currentScan = new Map<string, IdleTimer>();
   /** Overrides whose expiry has been proposed but not applied. */
   readonly #expiringOverrides = new Set<string>();
-  #now = 0;
+  readonly #clock: CreditedClock;
   #remainingBudget = 0;
 
   constructor(deps: ReaperDeps, options: ReaperOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.#clock = new CreditedClock(options.tickMs);
     this.#scanNodes = createIncrementalScan(() => deps.state.tree.reapables());
     this.#scanOverrides = createIncrementalScan(() => deps.state.tree.expiringOverrides());
   }
@@ -403,15 +351,15 @@ export class Reaper {
    * nothing.
    */
   tick(elapsedMs: number): void {
-    this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#options.tickMs);
+    this.#clock.advance(elapsedMs);
     this.#remainingBudget = REAPS_PER_TICK_MAX;
-    const isScanComplete = this.#scanNodes(this.#now, (node) => this.#checkNode(node));
+    const isScanComplete = this.#scanNodes(this.#clock.now, (node) => this.#checkNode(node));
     if (isScanComplete) {
       this.#previousScan = this.#currentScan;
       this.#currentScan = new Map();
     }
     const stampMs = this.#deps.stampMs();
-    this.#scanOverrides(this.#now, (expiringOverride) =>
+    this.#scanOverrides(this.#clock.now, (expiringOverride) =>
       this.#checkOverride(expiringOverride, stampMs),
     );
   }
@@ -437,14 +385,14 @@ export class Reaper {
     const existingTimer = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
     const timer = isUnchangedSince(existingTimer, node) ? existingTimer : this.#start(node);
     this.#currentScan.set(node.path, timer);
-    if (timer.isProposed || timer.deadline > this.#now) return true;
+    if (timer.isProposed || timer.deadline > this.#clock.now) return true;
     timer.isProposed = true;
     const { path, createRevision, modifyRevision, createCount } = node;
     return this.#propose({ kind: 'reap', path, createRevision, modifyRevision, createCount });
   }
 
   #start({ kind, ttlMs, createRevision, modifyRevision, childrenRevision }: Reapable): IdleTimer {
-    const deadline = this.#now + (kind === 'ttl' ? ttlMs : this.#options.containerIdleMs);
+    const deadline = this.#clock.now + (kind === 'ttl' ? ttlMs : this.#options.containerIdleMs);
     return { createRevision, modifyRevision, childrenRevision, deadline, isProposed: false };
   }
 

@@ -1,0 +1,106 @@
+/**
+ * The clock and the timer wheel behind the leader's timers for sessions and health checks. Neither
+ * is replicated: a new leader creates them anew.
+ */
+
+/**
+ * A clock that runs on *credited* time: each step adds at most two tick lengths, so a pause of the
+ * leader expires nothing (contract S6).
+ */
+export class CreditedClock {
+  readonly #tickMs: number;
+  #now = 0;
+
+  constructor(tickMs: number) {
+    this.#tickMs = tickMs;
+  }
+
+  /** Milliseconds since the clock was created, excluding process pauses. */
+  get now(): number {
+    return this.#now;
+  }
+
+  advance(elapsedMs: number): void {
+    this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
+  }
+}
+
+export interface WheelTimer {
+  /** The slot in which the timer is checked next. Only the wheel writes it. */
+  slot: number;
+}
+
+/**
+ * Number of ticks after which a due timer that was not cancelled is reported again, because the
+ * leadership confirmation that must precede an expiry may fail.
+ */
+const RECHECK_TICKS = 10;
+
+/**
+ * A timer wheel with one slot per tick. A tick visits only the timers of its own slot. A deadline
+ * may be postponed without notifying the wheel, so a heartbeat costs one assignment: the timer is
+ * moved when its slot comes up.
+ */
+export class TimerWheel<Timer extends WheelTimer> extends CreditedClock {
+  readonly #tickMs: number;
+  readonly #getDeadline: (timer: Timer) => number;
+  readonly #slots = new Map<number, Set<Timer>>();
+  #nextSlot = 0;
+
+  /** `getDeadline` returns a time on this clock, or Infinity if the timer is not running. */
+  constructor(tickMs: number, getDeadline: (timer: Timer) => number) {
+    super(tickMs);
+    this.#tickMs = tickMs;
+    this.#getDeadline = getDeadline;
+  }
+
+  /** Adds or moves a timer. Must be called whenever its deadline becomes earlier. */
+  schedule(timer: Timer): void {
+    this.cancel(timer);
+    const deadline = this.#getDeadline(timer);
+    if (deadline === Infinity) return;
+    this.#insert(timer, Math.max(Math.ceil(deadline / this.#tickMs), this.#nextSlot));
+  }
+
+  cancel(timer: Timer): void {
+    const slot = this.#slots.get(timer.slot);
+    if (slot?.delete(timer) && slot.size === 0) this.#slots.delete(timer.slot);
+  }
+
+  /**
+   * Returns up to `limit` timers whose deadline has passed. They remain due until they are
+   * cancelled or postponed.
+   */
+  findDue(limit: number): Timer[] {
+    const due: Timer[] = [];
+    const currentSlot = Math.floor(this.now / this.#tickMs);
+    for (; this.#nextSlot <= currentSlot; this.#nextSlot++) {
+      const slot = this.#slots.get(this.#nextSlot);
+      if (slot !== undefined && !this.#drainSlot(slot, limit, due)) break;
+      this.#slots.delete(this.#nextSlot);
+    }
+    for (const timer of due) this.#insert(timer, this.#nextSlot + RECHECK_TICKS);
+    return due;
+  }
+
+  /**
+   * Collects the due timers of a slot and reschedules the others. Returns false if `limit` was
+   * reached first.
+   */
+  #drainSlot(slot: Set<Timer>, limit: number, due: Timer[]): boolean {
+    for (const timer of slot) {
+      if (due.length >= limit) return false;
+      slot.delete(timer);
+      if (this.#getDeadline(timer) > this.now) this.schedule(timer);
+      else due.push(timer);
+    }
+    return true;
+  }
+
+  #insert(timer: Timer, slotNumber: number): void {
+    timer.slot = slotNumber;
+    const slot = this.#slots.get(slotNumber);
+    if (slot === undefined) this.#slots.set(slotNumber, new Set([timer]));
+    else slot.add(timer);
+  }
+}
