@@ -183,6 +183,17 @@ const LABELLED: MetricTable = {
     help: 'Registered instances, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
     values: ({ instances }) => toSamples(instances),
   },
+  health_checks: {
+    type: 'gauge',
+    help: 'Health checks of registered instances, by service and status: passing, warning or critical.',
+    values: ({ checks }) => toSamples(checks),
+  },
+  check_expiries_total: {
+    type: 'counter',
+    help: 'Check expiries that this member proposed as leader, by action: timeout (a TTL ran out) or deregister (a check stayed critical).',
+    values: ({ stats }) =>
+      Object.entries(stats.checkExpiries).map(([action, value]) => ({ value, labels: { action } })),
+  },
   service_health: {
     type: 'gauge',
     help: 'Always 1. The labels give the health of a service (healthy, degraded or down) and its reason.',

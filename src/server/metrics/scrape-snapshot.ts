@@ -49,6 +49,7 @@ export interface ScrapeSnapshot {
   readonly sessions: number;
   readonly nodes: number;
   readonly instances: readonly InstanceCount[];
+  readonly checks: readonly CheckCount[];
   /** Expected and UP instance counts, for services whose settings specify an expected number. */
   readonly expectations: readonly ServiceExpectation[];
   /** Health of every service in the default namespace, sorted by name. */
@@ -97,6 +98,12 @@ export interface InstanceCount {
   readonly count: number;
 }
 
+interface CheckCount {
+  readonly service: string;
+  readonly status: string;
+  readonly count: number;
+}
+
 /** Reads the current gauges and cumulative counters of the member core. */
 function readCoreStats({
   clients,
@@ -119,6 +126,7 @@ function readCoreStats({
     rounds: rounds.startedCount,
     forwarded: forwarding.forwarded,
     reaps: leading.reaps,
+    checkExpiries: { ...leading.checkExpiries },
     agreements,
     mismatches,
   };
@@ -222,7 +230,7 @@ const PAGE_OPTIONS = {
   withData: true,
 };
 
-type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'expectations'>;
+type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'checks' | 'expectations'>;
 
 /**
  * Counts instances one page at a time, yielding to the event loop in between, so the result is not
@@ -233,6 +241,7 @@ export async function countInstances(
   yieldToEventLoop: () => Promise<unknown>,
 ): Promise<ServiceCounts> {
   const instances: InstanceCount[] = [];
+  const checks: CheckCount[] = [];
   const expectations: ServiceExpectation[] = [];
   const pages = createChildPager(tree, yieldToEventLoop);
   let servicesSeen = 0;
@@ -241,11 +250,12 @@ export async function countInstances(
       const service = lastPathSegment(path);
       const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
       if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
-      const { states, up } = await countStates(pages(path));
+      const { states, statuses, up } = await countStates(pages(path));
       for (const [state, count] of states) instances.push({ service, state, count });
+      for (const [status, count] of statuses) checks.push({ service, status, count });
       if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up });
     }
-  return { instances, expectations };
+  return { instances, checks, expectations };
 }
 
 /**
@@ -296,6 +306,7 @@ function createChildPager(tree: () => Tree, yieldToEventLoop: () => Promise<unkn
 
 async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
   const states = new Map<string, number>();
+  const statuses = new Map<string, number>();
   let up = 0;
   for await (const nodes of pages)
     for (const node of nodes) {
@@ -303,7 +314,9 @@ async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
       if (instance === undefined) continue;
       const state = getDisplayState(instance);
       states.set(state, (states.get(state) ?? 0) + 1);
+      for (const { status } of node.extension?.health.checks ?? [])
+        statuses.set(status, (statuses.get(status) ?? 0) + 1);
       if (isHealthy(instance)) up++;
     }
-  return { states, up };
+  return { states, statuses, up };
 }

@@ -15,6 +15,7 @@ const SAMPLE_STATS: ScrapeSnapshot['stats'] = {
   rounds: 30,
   forwarded: 8,
   reaps: 3,
+  checkExpiries: { timeout: 2, deregister: 1 },
   agreements: 5,
   mismatches: 1,
 };
@@ -35,6 +36,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   nodes: 12,
   followers: [{ name: 'r2', lag: 5 }],
   instances: [{ service: 'web', state: 'UP', count: 2 }],
+  checks: [{ service: 'web', status: 'passing', count: 2 }],
   health: [
     { service: 'api', health: 'healthy', reason: 'ok' },
     { service: 'web', health: 'degraded', reason: 'most_missing' },
