@@ -6,6 +6,7 @@
 import type { Cancel } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
+import type { CheckResult } from '../model/health-check.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../model/limits.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import type { Attachment, Delivery, Request, Service } from '../server/member-api.js';
@@ -26,6 +27,13 @@ export type RequestWithoutId<Variant> = Variant extends { readonly id: number }
 
 /** Placeholder caller information for operations that do not register an instance. */
 const NO_CALLER_INFO: CallerInfo = { address: '', registeredAt: 0 };
+
+/** Identifies a managed health check and gives its unchanged result. */
+interface UnchangedCheck extends Omit<CheckResult, 'output'> {
+  readonly service: string;
+  readonly id: string;
+  readonly checkId: string;
+}
 
 interface PendingRequest {
   resolve(delivery: SuccessDelivery): void;
@@ -122,6 +130,21 @@ export class LocalClient implements CallSink {
     if (this.#sessionError !== undefined) throw this.#sessionError;
     const heartbeatNumber = ++this.#lastId;
     await this.#submit({ type: 'touch', number: heartbeatNumber }, heartbeatNumber, this.#touches);
+  }
+
+  /**
+   * Restarts the TTL of a managed check without a log entry. Resolves with true once a leader,
+   * confirmed by a quorum, has done so. Resolves with false if the leader refused, in which case
+   * the caller must write the result. Does not authorize the client.
+   */
+  async heartbeatCheck({ id: instanceId, ...check }: UnchangedCheck): Promise<boolean> {
+    try {
+      await this.send({ ...check, type: 'checkHeartbeat', instanceId });
+      return true;
+    } catch (error) {
+      if (error instanceof RollcallError && error.code === 'GUARD_FAILED') return false;
+      throw error;
+    }
   }
 
   /**

@@ -5,9 +5,10 @@
  */
 
 import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
+import { CHECK_STATUSES } from '../model/health-check.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-types.js';
-import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
-import type { CallCount } from '../model/peer-messages.js';
+import { CHECK_ID_BYTES_MAX, PATH_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import type { CallCount, CheckHeartbeat } from '../model/peer-messages.js';
 import {
   PEER_AUTH_MODES,
   type PeerHello,
@@ -234,6 +235,14 @@ const BATCH: Field<EntryBatch> = {
 
 const SESSIONS = listOf(structCodec<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
 
+const CHECK_HEARTBEAT = structCodec<CheckHeartbeat>({
+  // The limit applies to the path within its namespace, so allow for the namespace root.
+  path: text(2 * PATH_BYTES_MAX),
+  checkId: text(CHECK_ID_BYTES_MAX),
+  status: oneOf(...CHECK_STATUSES),
+  timedOut: FLAG,
+});
+
 const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   raft: {
     write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
@@ -287,6 +296,8 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
       read: readMembershipResponse,
     },
   },
+  checkHeartbeats: { number: COUNT, heartbeats: listOf(CHECK_HEARTBEAT, 4) },
+  checkHeartbeatsReply: { number: COUNT, refused: listOf(COUNT) },
 });
 
 export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): void {
@@ -300,6 +311,8 @@ export function estimateBytes(message: PeerMessage): number {
       return 32 + message.batch.bytes.length + 3 * message.batch.count;
     case 'sessionReport':
       return 32 + 12 * (message.touched.length + message.closed.length);
+    case 'checkHeartbeats':
+      return 32 + 96 * message.heartbeats.length;
     case 'raft': {
       if (message.message.type !== 'append') return 128;
       let bytes = 128;

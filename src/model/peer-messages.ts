@@ -4,6 +4,7 @@
  * messages.
  */
 import type { ClusterEpoch } from './cluster-epoch.js';
+import type { CheckStatus } from './health-check.js';
 import type { Index, MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
@@ -108,6 +109,31 @@ export interface SessionReportReply {
    * heartbeats are not acknowledged.
    */
   readonly refused: readonly SessionId[];
+}
+
+/** A result of a managed health check that is expected to equal the stored one. */
+export interface CheckHeartbeat {
+  /** The instance's path, including its namespace root. */
+  readonly path: string;
+  readonly checkId: string;
+  readonly status: CheckStatus;
+  readonly timedOut: boolean;
+}
+
+/** A batch of check heartbeats that a member sends to the leader, which restarts their TTLs. */
+export interface CheckHeartbeats {
+  readonly type: 'checkHeartbeats';
+  /** Identifies the batch. It exceeds all numbers used before the member last restarted. */
+  readonly number: number;
+  readonly heartbeats: readonly CheckHeartbeat[];
+}
+
+/** The leader's reply to check heartbeats. It is sent when a `SessionReportReply` would be. */
+export interface CheckHeartbeatsReply {
+  readonly type: 'checkHeartbeatsReply';
+  readonly number: number;
+  /** The positions in the batch of the heartbeats that restarted no TTL. */
+  readonly refused: readonly number[];
 }
 
 /**
@@ -266,4 +292,6 @@ export type PeerMessage =
   | MemberStatus
   | DigestReport
   | MembershipRequestMessage
-  | MembershipReply;
+  | MembershipReply
+  | CheckHeartbeats
+  | CheckHeartbeatsReply;

@@ -18,6 +18,13 @@ export const TOUCH_AGE_MS_MAX = 4_000;
  * PEER_FRAME_BYTES_MAX.
  */
 export const SESSION_REPORT_ATTACHMENTS_MAX = 100_000;
+/** Maximum number of check heartbeats on one member that wait for the leader's reply. */
+export const CHECK_HEARTBEATS_PENDING_MAX = 20_000;
+/**
+ * Maximum number of check heartbeats in one peer message. With the longest paths and check ids,
+ * this stays well below PEER_FRAME_BYTES_MAX.
+ */
+export const CHECK_HEARTBEATS_PER_MESSAGE_MAX = 250;
 /**
  * Maximum number of session expiries proposed per session tick. The same limit applies to sessions
  * closed for missing permissions. It bounds the work, so that heartbeats are not delayed.

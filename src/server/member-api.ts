@@ -14,6 +14,7 @@ import type { CommandKind } from '../model/command.js';
 import type { Outcome } from '../model/command-outcome.js';
 import type { ErrorCode, FailureOutcome } from '../model/errors.js';
 import type { EventBatch } from '../model/event.js';
+import type { CheckResult } from '../model/health-check.js';
 import type { Revision, SessionId } from '../model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
@@ -353,6 +354,20 @@ export interface TouchRequest {
 }
 
 /**
+ * Heartbeat of a managed health check whose result has not changed. It restarts the check's TTL at
+ * the leader without a log entry, and has the outcome `done` once a quorum has confirmed that
+ * leader. It fails with GUARD_FAILED if the leader does not know the check, stores another result
+ * or has already decided the expiry; the result must then be written. The protocol adapter must
+ * have authorized it.
+ */
+export interface CheckHeartbeatRequest extends RequestBase, Omit<CheckResult, 'output'> {
+  readonly type: 'checkHeartbeat';
+  readonly service: string;
+  readonly instanceId: string;
+  readonly checkId: string;
+}
+
+/**
  * Call statistics since the client's previous report. It gets no response, and invalid data is
  * ignored.
  */
@@ -393,6 +408,7 @@ export type Request =
   | ShareSessionRequest
   | ReadRequest
   | TouchRequest
+  | CheckHeartbeatRequest
   | CallsReport
   | WatchStart
   | WatchEnd;

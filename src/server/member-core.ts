@@ -166,6 +166,7 @@ export class Core {
     rounds.retry(nowMs);
     forwarding.tick(nowMs);
     clients.ticker.tick(nowMs);
+    clients.heartbeats.failOverdue(nowMs);
     memberChanges.tick(nowMs);
     membershipForwarder.tick(nowMs);
     if (nowMs - this.#sessionTickMs < this.#options.tuning.sessionTickMs) return;
@@ -178,6 +179,7 @@ export class Core {
     // Send the session reports before running the leader's duties, so that a leader confirms its
     // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
+    this.#sendCheckHeartbeats(nowMs);
     leading.tick();
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
@@ -194,6 +196,14 @@ export class Core {
     const { leader } = raft;
     if (leader === undefined || !reports.isDue(nowMs)) return reports.dropExpiredTouches(nowMs);
     for (const report of reports.build(nowMs)) outgoing.send(leader, report);
+  }
+
+  #sendCheckHeartbeats(nowMs: number): void {
+    const { raft, clients, outgoing } = this.parts;
+    const { leader } = raft;
+    if (leader === undefined) return;
+    for (const message of clients.heartbeats.takeMessages(leader, nowMs))
+      outgoing.send(leader, message);
   }
 
   /**
@@ -390,6 +400,10 @@ export class Core {
       case 'sessionReportReply':
         if (message.term === raft.term) clients.reports.confirm(message);
         return;
+      case 'checkHeartbeats':
+        return leading.recordCheckHeartbeats(from, message);
+      case 'checkHeartbeatsReply':
+        return clients.heartbeats.handleReply(message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
         return peers.recordStatus(from, message, this.#nowMs);

@@ -91,6 +91,12 @@ export class ServiceMembers {
     }
   }
 
+  /** Returns whether the instance at this path is in the catalog as a suspect. */
+  isListedSuspect(path: string): boolean {
+    const node = this.#state.nodes.get(path);
+    return node !== undefined && this.#getMember(node)?.suspect === true;
+  }
+
   /** The paths of the instances that a session owns. */
   *pathsOwnedBy(session: SessionId): Iterable<string> {
     for (const node of this.#state.sessions.get(session)?.ephemerals ?? [])

@@ -252,6 +252,7 @@ function getSendPriority(message: PeerMessage): SendPriority {
       return ORDERED_RAFT_TYPES.has(message.message.type) ? 'bulk' : 'urgent';
     case 'forward':
     case 'sessionReport':
+    case 'checkHeartbeats':
     case 'status':
       return 'bulk';
     default:

@@ -14,6 +14,7 @@ import { canWatch } from '../watches/acl-filter.js';
 import { WatchHub } from '../watches/watch-dispatcher.js';
 import { AuthzPrecheck, createAuthzRecheckQueue } from './authz-precheck.js';
 import { CallStatsStore } from './call-stats.js';
+import { CheckHeartbeatSender } from './check-heartbeats.js';
 import { ClusterCallCounts } from './cluster-call-counts.js';
 import {
   ClientConnection,
@@ -55,6 +56,7 @@ export function createClientSubsystem(
   const connections = new Set<ClientConnection>();
   const watches = new WatchHub(state.tree, watchFanOutMax);
   const reports = new SessionReporter(boot, () => state.tree.revision);
+  const heartbeats = new CheckHeartbeatSender(state, boot);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
   const authorizer = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
   const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer);
@@ -75,7 +77,7 @@ export function createClientSubsystem(
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
-  const sharedComponents = { authorizer, reads, reports, sessions, watches, calls };
+  const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
   const intake = new RequestAdmission({ ...deps, ...sharedComponents, authzPrecheck }, limits);
   return {
     ...sharedComponents,

@@ -7,6 +7,8 @@
 
 import { type ResourceUsage, withinFairShare } from '../../admission/fair-share.js';
 import { encodeBody, hashBody } from '../../codec/command.js';
+import { validateText } from '../../codec/command-field-codecs.js';
+import { instancePath } from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import { minVersionForCommand } from '../../model/cluster-version.js';
@@ -14,6 +16,7 @@ import type { CommandBody, CommandKind, Envelope } from '../../model/command.js'
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
+  CHECK_ID_BYTES_MAX,
   PENDING_BYTES_MAX,
   PENDING_REQUESTS_MAX,
   REQUEST_TIMEOUT_MS_DEFAULT,
@@ -26,6 +29,7 @@ import type { State } from '../../state/state-machine.js';
 import { POINT_READS_MAX } from '../limits.js';
 import type {
   AttachSessionRequest,
+  CheckHeartbeatRequest,
   Failure,
   OpenSessionRequest,
   ReadRequest,
@@ -38,6 +42,7 @@ import type { Tuning } from '../tuning-parameters.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { AuthzPrecheck } from './authz-precheck.js';
 import type { CallStatsStore } from './call-stats.js';
+import type { CheckHeartbeatSender } from './check-heartbeats.js';
 import { type ClientConnection, notApplied, type SessionBinding, type Slot } from './connection.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { ReadScheduler } from './read-scheduler.js';
@@ -57,6 +62,7 @@ export interface RequestAdmissionDeps {
   readonly changes: ChangeQueue;
   readonly reads: ReadScheduler;
   readonly reports: SessionReporter;
+  readonly heartbeats: CheckHeartbeatSender;
   readonly sessions: Pick<SessionTracker, 'attached'>;
   readonly watches: WatchHub;
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
@@ -132,6 +138,8 @@ export class RequestAdmission {
         return this.#read(connection, request);
       case 'touch':
         return this.#touch(connection, request.number);
+      case 'checkHeartbeat':
+        return this.#checkHeartbeat(connection, request);
       case 'calls':
         return this.#deps.calls.recordReport(
           connection.reporter,
@@ -250,6 +258,27 @@ export class RequestAdmission {
     this.#deps.reports.awaitTouch(connection, session, (isAlive) => {
       if (isAlive) connection.pushUrgent({ type: 'touched', number });
     });
+  }
+
+  #checkHeartbeat(connection: ClientConnection, request: CheckHeartbeatRequest): void {
+    const { heartbeats } = this.#deps;
+    const { binding } = connection;
+    const { checkId, status } = request;
+    const relativePath = instancePath(request.service, request.instanceId);
+    const error =
+      validatePath(relativePath) ?? validateText('check id', checkId, CHECK_ID_BYTES_MAX);
+    if (error !== undefined)
+      return connection.reject(request.id, notApplied('INVALID_ARGUMENT', error));
+    const limitError = this.#checkFairShare(binding, heartbeats.getUsage(binding.quotaKey));
+    if (limitError !== undefined)
+      return connection.reject(
+        request.id,
+        notApplied('OVERLOADED', `this member has too many pending heartbeats: ${limitError}`),
+      );
+    const slot = this.#admit(connection, request);
+    if (slot === undefined) return;
+    const path = qualifyPath(binding.root, relativePath);
+    heartbeats.add(slot, { path, checkId, status, timedOut: request.timedOut === true });
   }
 
   #watch(connection: ClientConnection, request: WatchStart): void {

@@ -1,16 +1,17 @@
 /**
- * The leader's duties beyond Raft: accepting forwarded commands in order, running the session
- * expiry timers, reaping expired nodes, and proposing session expiries, each after a quorum round
- * that started past the deadline (contract S4, S5). None of this state survives the loss of
+ * The leader's duties beyond Raft: accepting forwarded commands in order, running the timers of
+ * sessions and health checks, reaping expired nodes, and proposing expiries, each after a quorum
+ * round that started past the deadline (contract S4, S5). None of this state survives the loss of
  * leadership.
  */
 import { getRequiredVersion } from '../../codec/command.js';
+import { isInstancePath } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CommandBody, LeaderCommand } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Index, MemberId, SessionId, Term } from '../../model/id-types.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
-import type { Forward, SessionReport } from '../../model/peer-messages.js';
+import type { CheckHeartbeats, Forward, SessionReport } from '../../model/peer-messages.js';
 import type { EntryBatch } from '../../model/raft-log.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { Raft } from '../../raft/raft.js';
@@ -26,6 +27,7 @@ import {
   ForwardAcceptor,
   type Proposer,
 } from '../writes/write-forwarding.js';
+import { CheckTimers, type DueCheck } from './check-timers.js';
 import {
   createSessionReviewer,
   type DueSession,
@@ -62,12 +64,13 @@ export class LeaderDuties {
   readonly #builder = new BatchBuilder();
   /**
    * The leader's own proposals that the log has not accepted yet. Bounded, because there is at most
-   * one per session.
+   * one per session or check.
    */
   #unproposedBatches: EntryBatch[] = [];
   #advancedAtMs = 0;
   #tickedAtMs = 0;
   #sessionTimers!: SessionExpiryWheel;
+  #checkTimers!: CheckTimers;
   #reaper!: Reaper;
   #reviewSessions!: () => void;
   #suspects!: SuspectMonitor;
@@ -78,6 +81,8 @@ export class LeaderDuties {
   #placeholdersCheckedAtMs = 0;
   /** Number of node and override expiries proposed so far. */
   reaps = 0;
+  /** Number of check expiries proposed so far, by action. */
+  readonly checkExpiries = { timeout: 0, deregister: 0 };
   #isOpen = false;
   /**
    * Incremented whenever leadership starts or ends, so that quorum responses from an earlier term
@@ -85,8 +90,8 @@ export class LeaderDuties {
    */
   #leadershipCount = 0;
   /**
-   * Callbacks that acknowledge the session heartbeat reports received from members since the last
-   * session tick.
+   * Callbacks that acknowledge the session reports and check heartbeats received from members since
+   * the last session tick.
    */
   #pendingConfirmations: ((committed: Index) => void)[] = [];
 
@@ -106,8 +111,8 @@ export class LeaderDuties {
   }
 
   /**
-   * Starts the leader duties once the term's first entry is applied: restarts all session timers
-   * and accepts commands.
+   * Starts the leader duties once the term's first entry is applied: restarts all timers and
+   * accepts commands.
    */
   open(): void {
     this.#isOpen = true;
@@ -117,6 +122,7 @@ export class LeaderDuties {
     this.#tickedAtMs = this.#advancedAtMs;
     this.#placeholdersCheckedAtMs = this.#advancedAtMs;
     this.#sessionTimers.startAll(this.#timedSessions());
+    this.#checkTimers.startAll(this.#deps.state.tree.extensions.timedChecks());
     for (const [to, reply] of this.#acceptor.open()) this.#deps.outgoing.send(to, reply);
   }
 
@@ -162,13 +168,25 @@ export class LeaderDuties {
     });
   }
 
+  /** Restarts the TTLs of checks. They are acknowledged together with the session reports. */
+  recordCheckHeartbeats(from: MemberId, { number, heartbeats }: CheckHeartbeats): void {
+    if (!this.#isOpen) return;
+    this.advance();
+    const refused: number[] = [];
+    for (const [position, heartbeat] of heartbeats.entries())
+      if (!this.#checkTimers.heartbeat(heartbeat)) refused.push(position);
+    const reply = { type: 'checkHeartbeatsReply', number, refused } as const;
+    this.#pendingConfirmations.push(() => this.#deps.outgoing.send(from, reply));
+  }
+
   /**
-   * Advances the session timers to the current time. Call before restarting a timer, or it would be
-   * short by the time since the last tick.
+   * Advances the timers to the current time. Call before restarting a timer, or it would be short
+   * by the time since the last tick.
    */
   advance(): void {
     const nowMs = this.#deps.clock.nowMs();
     this.#sessionTimers.advance(nowMs - this.#advancedAtMs);
+    this.#checkTimers.advance(nowMs - this.#advancedAtMs);
     this.#advancedAtMs = nowMs;
   }
 
@@ -182,6 +200,8 @@ export class LeaderDuties {
     this.#confirmReports();
     const due = this.#sessionTimers.findDue(EXPIRIES_PER_TICK_MAX);
     if (due.length > 0) this.#whenConfirmed(() => this.#expire(due));
+    const dueChecks = this.#checkTimers.findDue(EXPIRIES_PER_TICK_MAX);
+    if (dueChecks.length > 0) this.#whenConfirmed(() => this.#expireChecks(dueChecks));
     this.#suspects.tick();
     if (this.#advancedAtMs - this.#placeholdersCheckedAtMs < PLACEHOLDER_CHECK_INTERVAL_MS) return;
     this.#placeholdersCheckedAtMs = this.#advancedAtMs;
@@ -233,10 +253,13 @@ export class LeaderDuties {
     if (body.kind === 'reap') this.#reaper.reapApplied(body.path);
     else if (body.kind === 'expireOverride') this.#reaper.overrideApplied(body);
     else if (body.kind === 'updateSuspect') this.#suspects.updateApplied(body);
+    else if (body.kind === 'expireCheck') this.#checkTimers.expiryApplied(body);
   }
 
   eventsApplied(events: readonly TreeEvent[]): void {
-    if (this.#isOpen) this.#suspects.applied(events);
+    if (!this.#isOpen) return;
+    this.#suspects.applied(events);
+    for (const { path } of events) if (isInstancePath(path)) this.#checkTimers.update(path);
   }
 
   #confirmReports(): void {
@@ -260,9 +283,15 @@ export class LeaderDuties {
     const stampMs = (): number => log.stampMs();
     const reaperDeps = { state, stampMs, propose: reap };
     this.#sessionTimers = new SessionExpiryWheel(this.#tuning.sessionTickMs);
+    const checkDeps = {
+      getChecks: (path: string) => state.tree.extensions.timedChecksAt(path),
+      isServedAsSuspect: (path: string) => state.tree.members.isListedSuspect(path),
+    };
+    this.#checkTimers = new CheckTimers(checkDeps, tickMs);
     this.#reaper = new Reaper(reaperDeps, { tickMs, containerIdleMs });
     this.#reviewSessions = createSessionReviewer({ state, wallMs: () => clock.wallMs(), propose });
-    this.#suspects = new SuspectMonitor({ state, sessions: this.#sessionTimers, stampMs, propose });
+    const timers = { sessions: this.#sessionTimers, checks: this.#checkTimers };
+    this.#suspects = new SuspectMonitor({ state, ...timers, stampMs, propose });
   }
 
   *#timedSessions(): Iterable<TimedSession> {
@@ -301,6 +330,15 @@ export class LeaderDuties {
       const suspects = timedOut.has(session) ? suspectListing : 'none';
       const target = { session, epoch, lastRevision, term: log.term };
       this.propose({ kind: 'expireSession', ...target, cause, suspects });
+    }
+  }
+
+  #expireChecks(dueChecks: readonly DueCheck[]): void {
+    for (const dueCheck of dueChecks) {
+      const expiry = this.#checkTimers.confirmExpiry(dueCheck);
+      if (expiry === undefined) continue;
+      this.checkExpiries[expiry.action]++;
+      this.propose({ kind: 'expireCheck', ...expiry, term: this.#deps.log.term });
     }
   }
 

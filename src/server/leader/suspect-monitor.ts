@@ -36,6 +36,7 @@ import type {
 import type { State } from '../../state/state-machine.js';
 import { addressKey } from '../../state/suspect-instances.js';
 import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
+import type { CheckTimers } from './check-timers.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
 
 /**
@@ -80,6 +81,8 @@ export interface SuspectMonitorDeps {
     SessionExpiryWheel,
     'now' | 'isSilent' | 'isOverdue' | 'getLastTouchTime'
   >;
+  /** The timers of managed instances, which have no session. They run on the same clock. */
+  readonly checks: Pick<CheckTimers, 'isSilent' | 'isOverdue' | 'isUnresponsiveSince'>;
   /** Returns the leader's current log timestamp, in milliseconds since the Unix epoch. */
   stampMs(): number;
   propose(body: UpdateSuspect): void;
@@ -368,28 +371,37 @@ export class SuspectMonitor {
         if (servedForEmptySide.has(path) && !servedForService.has(path)) timer.hold = undefined;
     }
     const probeHolds = heldTimersByReason.get('probe') ?? [];
-    if (probeHolds.length > 0) {
-      const latestTimeoutAt = probeHolds.reduce(
-        (latestTime, [, timer]) => Math.max(latestTime, timer.timedOutAt),
-        0,
-      );
-      const isSilent = ({ owner }: ServiceMember) =>
-        (sessions.getLastTouchTime(owner) ?? latestTimeoutAt) < latestTimeoutAt;
-      const { servedForAnySide } = this.#predictServed(service, isSilent);
-      for (const [path, timer] of probeHolds) {
-        const servedAt = servedForAnySide.has(path)
-          ? undefined
-          : (timer.hold!.servedAt ?? sessions.now);
-        timer.hold!.servedAt = servedAt;
-        if (servedAt !== undefined && servedAt + PROBE_REPORT_MS <= sessions.now)
-          timer.hold = undefined;
-      }
+    if (probeHolds.length > 0) this.#releaseProbeHolds(service, probeHolds);
+  }
+
+  /** Releases the holds of timed-out checks once other instances are known to be responsive. */
+  #releaseProbeHolds(service: ServiceSnapshot, holds: readonly [string, SuspectTimer][]): void {
+    const { state, sessions, checks } = this.#deps;
+    const latestTimeoutAt = holds.reduce(
+      (latestTime, [, timer]) => Math.max(latestTime, timer.timedOutAt),
+      0,
+    );
+    const isSilent = ({ owner, path }: ServiceMember) =>
+      (sessions.getLastTouchTime(owner) ?? latestTimeoutAt) < latestTimeoutAt ||
+      checks.isUnresponsiveSince(path, latestTimeoutAt);
+    const { servedForAnySide } = this.#predictServed(service, isSilent);
+    for (const [path, timer] of holds) {
+      const servedAt = servedForAnySide.has(path)
+        ? undefined
+        : (timer.hold!.servedAt ?? sessions.now);
+      timer.hold!.servedAt = servedAt;
+      // The reports of managed checks carry their result, so there is nothing to wait for.
+      const isManaged = state.tree.extensions.get(path)?.owner !== undefined;
+      const waitMs = isManaged ? 0 : PROBE_REPORT_MS;
+      if (servedAt !== undefined && servedAt + waitMs <= sessions.now) timer.hold = undefined;
     }
   }
 
-  readonly #isSilent = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isSilent(owner);
+  readonly #isSilent = ({ owner, path }: ServiceMember): boolean =>
+    this.#deps.sessions.isSilent(owner) || this.#deps.checks.isSilent(path);
 
-  readonly #isOverdue = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isOverdue(owner);
+  readonly #isOverdue = ({ owner, path }: ServiceMember): boolean =>
+    this.#deps.sessions.isOverdue(owner) || this.#deps.checks.isOverdue(path);
 
   /**
    * Runs `selectSuspects` as if the instances that are missing heartbeats had already timed out.

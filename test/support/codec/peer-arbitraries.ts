@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
 import { ERROR_CODES } from '../../../src/model/errors.js';
+import { CHECK_STATUSES } from '../../../src/model/health-check.js';
 import {
   asIndex,
   asMemberId,
@@ -89,6 +90,23 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       term: anyNumber().map(asTerm),
       committed: anyNumber().map(asIndex),
       refused: fc.array(anyNumber().map(asSessionId)),
+    }),
+    fc.record({
+      type: fc.constant('checkHeartbeats' as const),
+      number: anyNumber(),
+      heartbeats: fc.array(
+        fc.record({
+          path: anyText(),
+          checkId: anyText(),
+          status: fc.constantFrom(...CHECK_STATUSES),
+          timedOut: fc.boolean(),
+        }),
+      ),
+    }),
+    fc.record({
+      type: fc.constant('checkHeartbeatsReply' as const),
+      number: anyNumber(),
+      refused: fc.array(anyNumber()),
     }),
     fc.record({
       type: fc.constant('status' as const),

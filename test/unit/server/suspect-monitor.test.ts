@@ -5,6 +5,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/id-types.js';
+import { CheckTimers } from '../../../src/server/leader/check-timers.js';
 import { SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
 import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
 import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
@@ -46,6 +47,7 @@ function becomeLeader(driver: Driver) {
   const monitor = new SuspectMonitor({
     state: driver,
     sessions,
+    checks: new CheckTimers({ getChecks: () => [], isServedAsSuspect: () => false }, TICK_MS),
     stampMs: () => startedAt + sessions.now,
     propose: (body) => void proposed.push(body),
   });

@@ -1,0 +1,180 @@
+/**
+ * The leader's timers for managed health checks: the TTL, and the deregistration of an instance
+ * whose check stays critical. They follow the rules of the session timers: they run on credited
+ * time, a new leader restarts them, and an expiry is proposed only after a quorum round.
+ *
+ * Invariant: no check is due before its TTL has elapsed in credited time since its last heartbeat
+ * or write.
+ */
+
+import type { ExpireCheck } from '../../model/health-commands.js';
+import type { CheckHeartbeat } from '../../model/peer-messages.js';
+import type { TimedCheck } from '../../state/instance-extensions.js';
+import { TimerWheel, type WheelTimer } from './timer-wheel.js';
+
+export interface CheckTimersDeps {
+  /** Returns the managed checks that the instance has in the applied state. */
+  getChecks(path: string): readonly TimedCheck[];
+  /** Returns whether the instance is a suspect that is listed, and so receives traffic. */
+  isServedAsSuspect(path: string): boolean;
+}
+
+/** The timer of one revision of a check. Every write of the check replaces it. */
+interface CheckTimer extends WheelTimer {
+  readonly check: TimedCheck;
+  /** Time of the last heartbeat or write, on the leader's timer clock. */
+  reportedAt: number;
+  /** Time since which the check is critical, on the leader's timer clock. Otherwise Infinity. */
+  readonly criticalAt: number;
+  /** True while the deregistration waits for the instance to stop being served as a suspect. */
+  isDeferred: boolean;
+  /** True while a proposed expiry has not been applied. Heartbeats are refused meanwhile. */
+  isExpiring: boolean;
+}
+
+/** A timer that had run out at time `dueAt`. */
+export interface DueCheck {
+  readonly timer: CheckTimer;
+  readonly dueAt: number;
+}
+
+export type CheckExpiry = Omit<ExpireCheck, 'kind' | 'term'>;
+
+export class CheckTimers {
+  readonly #deps: CheckTimersDeps;
+  readonly #wheel: TimerWheel<CheckTimer>;
+  /** The timers by instance path. An instance has at most CHECKS_PER_INSTANCE_MAX. */
+  readonly #timers = new Map<string, readonly CheckTimer[]>();
+
+  constructor(deps: CheckTimersDeps, tickMs: number) {
+    this.#deps = deps;
+    this.#wheel = new TimerWheel(tickMs, getDeadline);
+  }
+
+  /** Starts full timers for all checks on a new leader. */
+  startAll(checks: Iterable<TimedCheck>): void {
+    for (const { path } of checks) if (!this.#timers.has(path)) this.update(path);
+  }
+
+  /**
+   * Brings an instance's timers in line with the applied state. A check that was written since the
+   * last call gets a full TTL.
+   */
+  update(path: string): void {
+    const previousTimers = this.#timers.get(path) ?? [];
+    for (const timer of previousTimers) this.#wheel.cancel(timer);
+    const timers = this.#deps.getChecks(path).map((check) => {
+      const previous = previousTimers.find((timer) => timer.check.checkId === check.checkId);
+      return previous?.check.revision === check.revision ? previous : this.#start(check, previous);
+    });
+    for (const timer of timers) {
+      timer.isDeferred = false;
+      this.#wheel.schedule(timer);
+    }
+    if (timers.length > 0) this.#timers.set(path, timers);
+    else this.#timers.delete(path);
+  }
+
+  /**
+   * Restarts a check's TTL. Returns false if the check is unknown, has another result or is already
+   * expiring; the heartbeat must not be acknowledged in that case.
+   */
+  heartbeat({ path, checkId, status, timedOut }: CheckHeartbeat): boolean {
+    const timer = this.#find(path, checkId);
+    if (timer === undefined || timer.isExpiring) return false;
+    if (timer.check.status !== status || timer.check.timedOut !== timedOut) return false;
+    timer.reportedAt = this.#wheel.now;
+    return true;
+  }
+
+  /** Returns whether a check of the instance has had no report for half its TTL. */
+  isSilent(path: string): boolean {
+    return this.#someRunning(path, (timer) => this.#hasMissedHalfTtl(timer));
+  }
+
+  /** Returns whether a TTL of the instance has run out, so that its expiry is imminent. */
+  isOverdue(path: string): boolean {
+    return this.#someRunning(path, (timer) => getTtlDeadline(timer) <= this.#wheel.now);
+  }
+
+  /**
+   * Returns whether the instance may be about to time out like one that did at `time`: a probe has
+   * had no result since then, or heartbeats are missing.
+   */
+  isUnresponsiveSince(path: string, time: number): boolean {
+    return this.#someRunning(path, (timer) =>
+      timer.check.isProbed ? timer.reportedAt < time : this.#hasMissedHalfTtl(timer),
+    );
+  }
+
+  advance(elapsedMs: number): void {
+    this.#wheel.advance(elapsedMs);
+  }
+
+  findDue(limit: number): DueCheck[] {
+    const dueAt = this.#wheel.now;
+    return this.#wheel.findDue(limit).map((timer) => ({ timer, dueAt }));
+  }
+
+  /**
+   * Returns the expiry to propose, or undefined if the check was reported in the meantime. Called
+   * after a quorum has confirmed that this member is still the leader.
+   */
+  confirmExpiry({ timer, dueAt }: DueCheck): CheckExpiry | undefined {
+    const { path, checkId, revision } = timer.check;
+    if (this.#find(path, checkId) !== timer) return undefined;
+    if (getDeregistrationDeadline(timer) <= dueAt)
+      timer.isDeferred = this.#deps.isServedAsSuspect(path);
+    const isDue = getDeadline(timer) <= dueAt;
+    timer.isExpiring ||= isDue;
+    this.#wheel.schedule(timer);
+    if (!isDue) return undefined;
+    const action = getDeregistrationDeadline(timer) <= dueAt ? 'deregister' : 'timeout';
+    return { path, checkId, revision, action };
+  }
+
+  /** Called when an expiry was applied. If it had no effect, the timer becomes due again. */
+  expiryApplied({ path, checkId, revision }: CheckExpiry): void {
+    const timer = this.#find(path, checkId);
+    if (timer?.check.revision !== revision) return;
+    timer.isExpiring = false;
+    this.update(path);
+  }
+
+  #find(path: string, checkId: string): CheckTimer | undefined {
+    return this.#timers.get(path)?.find(({ check }) => check.checkId === checkId);
+  }
+
+  #someRunning(path: string, predicate: (timer: CheckTimer) => boolean): boolean {
+    const timers = this.#timers.get(path) ?? [];
+    return timers.some((timer) => getTtlDeadline(timer) !== Infinity && predicate(timer));
+  }
+
+  #hasMissedHalfTtl({ check, reportedAt }: CheckTimer): boolean {
+    return this.#wheel.now - reportedAt >= check.ttlMs / 2;
+  }
+
+  #start(check: TimedCheck, previous: CheckTimer | undefined): CheckTimer {
+    const { now } = this.#wheel;
+    // A further critical result does not restart the count, but a new registration does.
+    const isSameRegistration = previous?.check.incarnation === check.incarnation;
+    const earliestAt = isSameRegistration ? Math.min(previous.criticalAt, now) : now;
+    const criticalAt = check.status === 'critical' ? earliestAt : Infinity;
+    return { check, reportedAt: now, criticalAt, isDeferred: false, isExpiring: false, slot: 0 };
+  }
+}
+
+function getDeadline(timer: CheckTimer): number {
+  if (timer.isExpiring) return Infinity;
+  return Math.min(getTtlDeadline(timer), getDeregistrationDeadline(timer));
+}
+
+/** A check that has timed out has no running TTL, because its expiry would change nothing. */
+function getTtlDeadline({ check, reportedAt }: CheckTimer): number {
+  return check.ttlMs === 0 || check.timedOut ? Infinity : reportedAt + check.ttlMs;
+}
+
+function getDeregistrationDeadline({ check, criticalAt, isDeferred }: CheckTimer): number {
+  const { deregisterAfterMs } = check;
+  return deregisterAfterMs === 0 || isDeferred ? Infinity : criticalAt + deregisterAfterMs;
+}
