@@ -7,9 +7,11 @@ import type { Cancel } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
 import type { CheckResult } from '../model/health-check.js';
+import { NO_INDEX } from '../model/id-types.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../model/limits.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import type { Attachment, Delivery, Request, Service } from '../server/member-api.js';
+import type { Query } from '../server/read-query-types.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal, RequestContext } from './member-fanout.js';
 import {
@@ -93,6 +95,11 @@ export class LocalClient implements CallSink {
     return this.#submit({ ...request, id, timeoutMs: this.#timeoutMs } as Request, id);
   }
 
+  /** Runs a linearizable query. */
+  read(query: Query): Promise<SuccessDelivery> {
+    return this.send({ type: 'read', query, consistency: 'linearizable', minRevision: NO_INDEX });
+  }
+
   /** Runs an API operation and returns its response message. Rejects with a RollcallError. */
   async run<Message, Response>(
     operation: Operation<Message, Response>,
@@ -115,7 +122,7 @@ export class LocalClient implements CallSink {
 
   /**
    * Sends a write in the attached session. `seq` must be one more than that of the session's last
-   * write.
+   * write, or 0 without a session.
    */
   async write(body: CommandBody, seq: number): Promise<SuccessDelivery> {
     const id = ++this.#lastId;

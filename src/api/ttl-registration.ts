@@ -9,8 +9,10 @@
 import { findAuthenticatedIdentity } from '../admission/fair-share.js';
 import { validateBody } from '../codec/command.js';
 import { buildInstance, decodeInstance, decodeSpec, encodeInstance } from '../codec/instance.js';
+import { isSameExtensionSpec } from '../codec/instance-extension.js';
 import type * as wire from '../gen/index.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import type { Register } from '../model/command.js';
 import type { SessionAttached } from '../model/command-outcome.js';
 import {
   type ErrorCode,
@@ -18,11 +20,13 @@ import {
   isRollcallError,
   RollcallError,
 } from '../model/errors.js';
-import { asRevision, type Revision } from '../model/id-types.js';
+import { applyExtensionSpec, toExtensionSpec } from '../model/extension-changes.js';
+import type { CheckReport } from '../model/health-check.js';
+import type { Revision } from '../model/id-types.js';
 import { type Instance, type InstanceSpec, isHealthy } from '../model/instance.js';
+import type { ExtensionSpec, ProtocolData } from '../model/instance-extension.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { validateName } from '../model/path.js';
-import type { Query } from '../server/read-query-types.js';
 import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
 import type { Principal, RequestContext } from './member-fanout.js';
@@ -66,14 +70,26 @@ export interface TtlCaller extends RequestContext, Pick<CallerInfo, 'allowedRese
   readonly checks?: string | undefined;
 }
 
+/** What the owner of a TTL registration reports: the instance, its checks and its protocol data. */
+export interface TtlSpec extends InstanceSpec {
+  readonly checks?: readonly CheckReport[];
+  readonly protocolData?: ProtocolData;
+}
+
 /**
  * Returns the instance to register, given the requested one and the TTL registration that it
  * replaces. It must not change the service, ID, address or port.
  */
-type MergeSpec = (requested: InstanceSpec, existing: InstanceSpec | undefined) => InstanceSpec;
+type MergeSpec = (requested: TtlSpec, existing: TtlSpec | undefined) => TtlSpec;
+
+interface TtlOptions {
+  readonly extension?: Pick<TtlSpec, 'checks' | 'protocolData'>;
+  /** For protocols in which some data outlasts a new registration. */
+  readonly merge?: MergeSpec;
+}
 
 interface TtlConfig {
-  readonly spec: InstanceSpec;
+  readonly spec: TtlSpec;
   readonly merge: MergeSpec;
   readonly takeover: boolean;
   readonly secretHash: Uint8Array;
@@ -88,8 +104,6 @@ interface InFlightRequest {
   readonly result: Promise<RegisteredInstance>;
 }
 
-/** Register options for an owner that updates its existing registration. */
-const UPDATE_IN_PLACE = { isStatic: false, takeover: false };
 /**
  * Number of renewals that a client should send per TTL period, so that two consecutive ones may
  * fail without the registration expiring.
@@ -127,16 +141,13 @@ export class TtlRegistrations {
     this.#queue = new RequestQueue(context.deps);
   }
 
-  /**
-   * Registers an instance or renews its registration. `merge` is for protocols in which some data
-   * outlasts a new registration. Rejects with a RollcallError.
-   */
+  /** Registers an instance or renews its registration. Rejects with a RollcallError. */
   async register(
     message: wire.RegisterTtlRequest,
     caller: TtlCaller,
-    merge: MergeSpec = (requested) => requested,
+    { extension, merge = (requested) => requested }: TtlOptions = {},
   ): Promise<TtlRegistrationResult> {
-    const config = { ...this.#parseConfig(message, caller), merge };
+    const config = { ...this.#parseConfig(message, caller, extension), merge };
     const result = await this.#singleFlight(config, () =>
       this.#enqueue(config.spec, caller, (queued) => this.#registerOrRenew(config, queued)),
     );
@@ -158,13 +169,12 @@ export class TtlRegistrations {
   renew(
     target: RegistrationTarget,
     caller: TtlCaller,
-    update?: (currentInstance: Instance) => InstanceSpec | undefined,
+    update?: (current: TtlSpec) => TtlSpec | undefined,
   ): Promise<Instance> {
     return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
-      const spec = update?.({ ...instance, ...toStoredSpec({ instance, node }) });
-      if (spec === undefined || matchesStoredSpec(spec, { instance, data: node.data }))
-        await client.touch();
-      else await client.write(toRegisterCommand(spec, UPDATE_IN_PLACE), session.lastSeq + 1);
+      const spec = update?.(toStoredSpec({ instance, node }));
+      if (spec === undefined || isStored(spec, { instance, node })) await client.touch();
+      else await client.write(toCommand(spec, false), session.lastSeq + 1);
       return instance;
     });
   }
@@ -282,22 +292,27 @@ export class TtlRegistrations {
     }
   }
 
-  #parseConfig(message: wire.RegisterTtlRequest, caller: TtlCaller): Omit<TtlConfig, 'merge'> {
+  #parseConfig(
+    message: wire.RegisterTtlRequest,
+    caller: TtlCaller,
+    extension: TtlOptions['extension'],
+  ): Omit<TtlConfig, 'merge'> {
     const { deps, service } = this.#context;
     const address = resolveClientAddress(caller.address, service);
     const { allowedReservedTag } = caller;
-    const spec = toInstanceSpec(message, {
+    const instanceSpec = toInstanceSpec(message, {
       address,
       registeredAt: deps.wallMs(),
       allowedReservedTag,
     });
-    if (spec instanceof RollcallError) throw spec;
+    if (instanceSpec instanceof RollcallError) throw instanceSpec;
+    const spec = { ...instanceSpec, ...extension };
     const { takeover } = message;
     const secretHash = deriveSessionName(this.#toOwner(caller.principal, spec), caller.checks);
     const ttlMs = message.ttlMs || SESSION_TIMEOUT_MS_DEFAULT;
     const label = message.label || caller.address;
     const validationError =
-      validateBody(toRegisterCommand(spec, { isStatic: false, takeover })) ??
+      validateBody(toCommand(spec, takeover)) ??
       validateBody({ kind: 'openSession', secretHash, timeoutMs: ttlMs, graceMs: 0, label });
     if (validationError !== undefined) throw validationError;
     return { spec, takeover, secretHash, ttlMs, label };
@@ -394,19 +409,20 @@ async function assertAcceptable(
   { spec, takeover }: TtlConfig,
   time: number,
 ): Promise<void> {
-  const body = toRegisterCommand(spec, { isStatic: false, takeover });
-  const response = await readLinearizable(client, { type: 'previewRegister', body, time });
+  const body = toCommand(spec, takeover);
+  const response = await client.read({ type: 'previewRegister', body, time });
   const { preview } = expectQueryResult(response, 'registration');
   if (preview.type === 'refused' && preview.code !== 'DENIED') throw toRejectionError(preview);
 }
 
 async function registerInSession(
-  { lastSeq }: SessionAttached,
+  { session, lastSeq }: SessionAttached,
   config: TtlConfig,
   client: LocalClient,
 ): Promise<RegisteredInstance> {
   const { takeover } = config;
   const { existing, revision } = await readRegistration(client, config.spec);
+  const previous = existing?.session.id === session ? existing.node.extension : undefined;
   // No write is needed if the registration is already stored: only the TTL changed, or the same
   // request has succeeded through another member.
   if (isUnchanged(existing, config)) {
@@ -414,14 +430,34 @@ async function registerInSession(
     return { instance: existing.instance, revision };
   }
   const spec = config.merge(config.spec, existing && toStoredSpec(existing));
-  const result = await client.write(
-    toRegisterCommand(spec, { isStatic: false, takeover }),
-    lastSeq + 1,
-  );
+  const body = toCommand(spec, takeover);
+  const result = await client.write(body, lastSeq + 1);
+  const outcome = expectOutcome(result, 'registered');
+  const stamp = { revision: result.revision, time: outcome.stat.modifyTime };
+  const extension = body.extension && applyExtensionSpec(previous, body.extension, stamp);
   return {
-    instance: buildInstance(spec, expectOutcome(result, 'registered')),
+    instance: buildInstance(spec, { ...outcome, ...(extension && { extension }) }),
     revision: result.revision,
   };
+}
+
+function toCommand(spec: TtlSpec, takeover: boolean): Register {
+  const { checks = [], protocolData } = spec;
+  const body = toRegisterCommand(spec, { isStatic: false, takeover });
+  if (checks.length === 0 && protocolData === undefined) return body;
+  return { ...body, extension: { checks, ...(protocolData && { protocolData }) } };
+}
+
+/** Returns whether `spec` is what is stored. A check whose output alone differs is unchanged. */
+function isStored(spec: TtlSpec, stored: Pick<TtlRegistration, 'instance' | 'node'>): boolean {
+  const withoutOutput = ({ checks = [], protocolData }: TtlSpec): ExtensionSpec => ({
+    checks: checks.map((check) => ({ ...check, output: '' })),
+    ...(protocolData && { protocolData }),
+  });
+  return (
+    matchesStoredSpec(spec, { instance: stored.instance, data: stored.node.data }) &&
+    isSameExtensionSpec(withoutOutput(spec), withoutOutput(toStoredSpec(stored)))
+  );
 }
 
 function isUnchanged(
@@ -433,34 +469,23 @@ function isUnchanged(
     Buffer.compare(existingRegistration.session.name, secretHash) !== 0
   )
     return false;
-  const { instance, node, session } = existingRegistration;
+  const { session } = existingRegistration;
   const merged = merge(spec, toStoredSpec(existingRegistration));
-  return session.timeoutMs === ttlMs && matchesStoredSpec(merged, { instance, data: node.data });
+  return session.timeoutMs === ttlMs && isStored(merged, existingRegistration);
 }
 
 /** Returns the instance as its owner reported it, without an operator's drain. */
-function toStoredSpec({
-  instance,
-  node,
-}: Pick<TtlRegistration, 'instance' | 'node'>): InstanceSpec {
-  return decodeSpec(instance.service, instance.id, node.data)!;
+function toStoredSpec({ instance, node }: Pick<TtlRegistration, 'instance' | 'node'>): TtlSpec {
+  const spec = decodeSpec(instance.service, instance.id, node.data)!;
+  return node.extension === undefined ? spec : { ...spec, ...toExtensionSpec(node.extension) };
 }
 
 async function readRegistration(client: LocalClient, { service, id }: RegistrationTarget) {
-  const response = await readLinearizable(client, { type: 'ttlClaim', service, id });
+  const response = await client.read({ type: 'ttlClaim', service, id });
   const { claim } = expectQueryResult(response, 'ttlClaim');
   const instance = claim && decodeInstance(claim.node);
   const existingRegistration: TtlRegistration | undefined = instance && { ...claim, instance };
   return { existing: existingRegistration, revision: response.revision };
-}
-
-function readLinearizable(client: LocalClient, query: Query) {
-  return client.send({
-    type: 'read',
-    query,
-    consistency: 'linearizable',
-    minRevision: asRevision(0),
-  });
 }
 
 /** Returns whether `spec` equals the stored instance data, ignoring the registration time. */

@@ -204,6 +204,11 @@ export const EXTENSION: Field<InstanceExtension> = {
   },
 };
 
+export function isSameExtensionSpec(a: ExtensionSpec, b: ExtensionSpec): boolean {
+  const [first, second] = [encodeWith(EXTENSION_SPEC, a), encodeWith(EXTENSION_SPEC, b)];
+  return first.length === second.length && first.every((byte, index) => byte === second[index]);
+}
+
 /** Returns an error message if the checks or the protocol data of a registration are invalid. */
 export function validateExtensionSpec(spec: ExtensionSpec): string | undefined {
   const { checks, protocolData, host } = spec;

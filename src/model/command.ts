@@ -382,6 +382,9 @@ export type CommandBody =
   | ReportTimeout
   | HealthCommand;
 
+/** The commands that a client sends for a managed instance, apart from its deregistration. */
+export type ManagedChange = Register | Exclude<HealthCommand, LeaderCommand>;
+
 export type CommandKind = CommandBody['kind'];
 
 /**

@@ -5,10 +5,11 @@
 
 import type { AccessMode, AuthorizationResult, NamedRule, Verb } from '../model/access.js';
 import type { Departure, DisplayedAuditEntry, NodeVersion } from '../model/audit-records.js';
-import type { Register } from '../model/command.js';
+import type { ManagedChange, Register } from '../model/command.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
 import type { Revision, SessionId } from '../model/id-types.js';
 import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
+import type { ManagedFilter } from '../model/instance-extension.js';
 import type {
   AclEntry,
   CreationOrder,
@@ -21,6 +22,7 @@ import type {
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
 import type { ServiceSettings } from '../model/settings.js';
+import type { ManagedPreview } from '../state/managed-preview.js';
 import type { RuleChange, ServiceImpact } from '../state/rbac/revocation.js';
 import type { RegistrationPreview } from '../state/state-machine.js';
 import type { NamespaceView } from '../state/state-queries.js';
@@ -112,6 +114,15 @@ export type Query =
   | { readonly type: 'rules' }
   /** A dry run of a registration. `time` is in milliseconds since the Unix epoch. */
   | { readonly type: 'previewRegister'; readonly body: Register; readonly time: number }
+  /**
+   * A page of the nodes of managed instances, in path order. `after` is a path. For internal use:
+   * it includes services that the client may register but not read.
+   */
+  | { readonly type: 'managed'; readonly filter: ManagedFilter; readonly after: string }
+  /** Whether a host is in maintenance mode. */
+  | { readonly type: 'hostMaintenance'; readonly host: string }
+  /** A dry run of a command for a managed instance. For internal use. */
+  | { readonly type: 'previewManaged'; readonly body: ManagedChange; readonly time: number }
   /** The instances that a change to the access rules would deregister. */
   | { readonly type: 'preview'; readonly change: RuleChange }
   /**
@@ -217,6 +228,9 @@ export type QueryResult =
     }
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
   | { readonly type: 'registration'; readonly preview: RejectedOutcome | RegistrationPreview }
+  | { readonly type: 'managedPreview'; readonly preview: ManagedPreview }
+  /** `reason` is undefined if the host is not in maintenance mode. */
+  | { readonly type: 'hostMaintenance'; readonly reason: string | undefined }
   | { readonly type: 'losses'; readonly losses: readonly ServiceImpact[] }
   | {
       readonly type: 'verdict';

@@ -13,6 +13,7 @@ import type {
   CommandBody,
   EntryContext,
   Envelope,
+  ManagedChange,
   Register,
   Transact,
   TransactOperation,
@@ -36,6 +37,7 @@ import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
+import { type ManagedPreview, previewManaged } from './managed-preview.js';
 import { endAllSessions } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
 import { StateLoader } from './state-loader.js';
@@ -151,6 +153,15 @@ export class Tree extends TreeView {
     const path = instancePath(body.service, body.id);
     const override = this.state.overrides.get(path);
     return { type: 'claim', takesOver: this.state.nodes.get(path) !== undefined, override };
+  }
+
+  /** Dry-runs a command for a managed instance at the given time. It changes nothing. */
+  previewManaged(request: ManagedChange, sender: Sender, time: number): ManagedPreview {
+    const applyContext = this.#createDryRunContext(sender, time);
+    const body = qualifyBody(request, applyContext.root) as ManagedChange;
+    const preview = authorizeCommand(body, applyContext) ?? previewManaged(body, applyContext);
+    if (preview.type !== 'refused') return preview;
+    return toClientOutcome(preview, applyContext.root) as RejectedOutcome;
   }
 
   #createDryRunContext(sender: Sender, time: number): ApplyContext {

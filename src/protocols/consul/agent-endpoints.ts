@@ -17,7 +17,7 @@ import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
-import { type Instance, pickRegistrationFields } from '../../model/instance.js';
+import { type Instance, type InstanceSpec, pickRegistrationFields } from '../../model/instance.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
 import { toStateEnum } from '../../rpc/proto-conversions.js';
@@ -402,7 +402,7 @@ async function setMaintenance(
   const isEnabled = request.query.get('enable') === 'true';
   const maintenance = isEnabled ? (request.query.get('reason') ?? '') : undefined;
   const state = isEnabled || getConsulMetadata(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
-  const applyMaintenance = (currentInstance: Instance) =>
+  const applyMaintenance = (currentInstance: InstanceSpec) =>
     ({ ...withConsulMetadata(currentInstance, { maintenance }), state }) as const;
   if (getConsulMetadata(instance)!.ttlMs !== undefined)
     return void (await deps.ttlRegistrations.renew(

@@ -220,8 +220,10 @@ async function register(
   await ttlRegistrations.register(
     fromJson('RegisterTtlRequest', message),
     { ...toTtlCaller(request), checks: getLeaseDelegation(registration) },
-    (requested, existing) =>
-      extendLease(inheritOverride(requested, existing), existing, time.wallMs()),
+    {
+      merge: (requested, existing) =>
+        extendLease(inheritOverride(requested, existing), existing, time.wallMs()),
+    },
   );
   return { status: 204 };
 }

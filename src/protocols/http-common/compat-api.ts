@@ -6,6 +6,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { LocalClient } from '../../api/local-client.js';
+import type { ManagedInstances } from '../../api/managed-instances.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { Operation } from '../../api/operation.js';
 import type { TtlRegistrations } from '../../api/ttl-registration.js';
@@ -54,6 +55,7 @@ export interface CompatDeps {
   readonly service: Service;
   readonly catalogCache: CatalogCache;
   readonly ttlRegistrations: TtlRegistrations;
+  readonly managedInstances: ManagedInstances;
   /** Runs an API operation on behalf of the principal. Rejects with a RollcallError. */
   run<Message, Response>(
     operation: Operation<Message, Response>,

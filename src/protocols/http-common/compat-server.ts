@@ -15,6 +15,7 @@ import { SharedBudget } from '../../admission/fair-share.js';
 import { CatalogCache } from '../../api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { withLocalClient } from '../../api/local-client.js';
+import { ManagedInstances } from '../../api/managed-instances.js';
 import { authorize } from '../../api/member-operations.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { TtlRegistrations } from '../../api/ttl-registration.js';
@@ -173,6 +174,7 @@ class CompatDispatcher {
       time,
       catalogCache: new CatalogCache(callContext),
       ttlRegistrations,
+      managedInstances: new ManagedInstances(callContext),
       run: (operation, message, principal) =>
         withClient(principal, (localClient) => localClient.run(operation, message)),
       withClient,

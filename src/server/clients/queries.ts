@@ -10,7 +10,7 @@ import { unreachable } from '../../lib/assert.js';
 import { formatHostPort } from '../../lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../model/audit-records.js';
-import { NO_INDEX, NO_SESSION, type Revision } from '../../model/id-types.js';
+import { NO_INDEX, type Revision } from '../../model/id-types.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX, UNPAGED_RESPONSE_BYTES_MAX } from '../../model/limits.js';
 import {
@@ -35,6 +35,7 @@ import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { InstanceCounts } from './instance-counts.js';
+import { listManagedNodes, toDryRunSender } from './managed-queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
@@ -280,10 +281,22 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   },
   previewRegister: {
     // No permission is listed here, because the preview is authorized like the registration itself.
-    execute: (tree, { body, time }, { identities, root }) => {
-      const request = { kind: body.kind, session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
-      const sender = { ...request, identities, namespace: toNamespaceName(root) };
+    execute: (tree, { body, time }, context) => {
+      const sender = toDryRunSender(body, context);
       return { type: 'registration', preview: tree.previewRegister(body, sender, time) };
+    },
+  },
+  previewManaged: {
+    execute: (tree, { body, time }, context) => {
+      const sender = toDryRunSender(body, context);
+      return { type: 'managedPreview', preview: tree.previewManaged(body, sender, time) };
+    },
+  },
+  managed: { requiredPermission: () => 'anyRole', execute: listManagedNodes },
+  hostMaintenance: {
+    requiredPermission: () => 'anyRole',
+    execute: (tree, { host }, { root }) => {
+      return { type: 'hostMaintenance', reason: tree.hostMaintenance(root, host) };
     },
   },
   preview: {

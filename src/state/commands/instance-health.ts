@@ -108,7 +108,7 @@ function changeExtension(
   return { type: 'set', stat: node.stat };
 }
 
-function rejectUnknownCheck(path: string, checkId: string): RejectedOutcome {
+export function rejectUnknownCheck(path: string, checkId: string): RejectedOutcome {
   return rejected('NO_NODE', `check "${checkId}" of ${path}`);
 }
 

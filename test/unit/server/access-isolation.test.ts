@@ -137,6 +137,9 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
 const QUERIES: Examples<Query, 'type'> = {
   ttlClaim: { type: 'ttlClaim', ...INSTANCE_KEY },
   previewRegister: { type: 'previewRegister', body: register('web', 'a'), time: 0 },
+  previewManaged: { type: 'previewManaged', body: COMMANDS.reportCheck, time: 0 },
+  managed: { type: 'managed', filter: {}, after: '' },
+  hostMaintenance: { type: 'hostMaintenance', host: '10.0.0.1' },
   get: { type: 'get', path: '/config' },
   stat: { type: 'stat', path: '/config' },
   names: { type: 'names', path: '/' },
