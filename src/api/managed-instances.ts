@@ -32,6 +32,8 @@ export interface ManagedRegistration {
   readonly protocolData: ProtocolData;
   /** If true, the checks of an earlier registration that `checks` does not name are removed. */
   readonly replaceChecks: boolean;
+  /** If true, it also replaces a healthy instance of another identity. */
+  readonly takeover?: boolean;
 }
 
 /** The number of times that a deregistration is tried while the instance keeps registering again. */
@@ -65,7 +67,7 @@ export class ManagedInstances {
    * maintenance mode. The TTLs of the given checks start again.
    */
   async register(registration: ManagedRegistration, caller: HostCaller): Promise<void> {
-    const { checks, protocolData, replaceChecks } = registration;
+    const { checks, protocolData, replaceChecks, takeover = false } = registration;
     const spec = { ...registration.spec, registeredAt: this.#context.deps.wallMs() };
     const validationError = validateSpec(spec);
     if (validationError !== undefined) throw invalidArgument(validationError);
@@ -75,7 +77,7 @@ export class ManagedInstances {
       host: caller.host,
       ...(!replaceChecks && { keepsOtherChecks: true }),
     };
-    const body = { ...toRegisterCommand(spec, { isStatic: true, takeover: false }), extension };
+    const body = { ...toRegisterCommand(spec, { isStatic: true, takeover }), extension };
     await this.#submit(body, caller);
   }
 

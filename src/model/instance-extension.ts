@@ -57,5 +57,7 @@ export interface ExtensionSpec {
 export interface ManagedFilter {
   readonly host?: string;
   readonly id?: string;
+  /** Not indexed, so it should be combined with another field. */
+  readonly idPrefix?: string;
   readonly checkId?: string;
 }

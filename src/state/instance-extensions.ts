@@ -75,7 +75,7 @@ export class ExtensionTable {
   }
 
   /** Returns the sorted paths of the managed instances of a namespace that match the filter. */
-  findManaged(root: string, { host, id, checkId }: ManagedFilter): string[] {
+  findManaged(root: string, { host, id, idPrefix = '', checkId }: ManagedFilter): string[] {
     const keys = [
       toIndexKey(root, 'all'),
       ...(host === undefined ? [] : [toIndexKey(root, 'host', host)]),
@@ -84,7 +84,10 @@ export class ExtensionTable {
     ];
     const sets = keys.map((key) => this.#index.get(key) ?? new Set<string>());
     const smallest = sets.reduce((a, b) => (b.size < a.size ? b : a));
-    return [...smallest].filter((path) => sets.every((set) => set.has(path))).sort(comparePaths);
+    return [...smallest]
+      .filter((path) => lastPathSegment(path).startsWith(idPrefix))
+      .filter((path) => sets.every((set) => set.has(path)))
+      .sort(comparePaths);
   }
 
   /** Yields the checks that have a definition. The table may change during the iteration. */
