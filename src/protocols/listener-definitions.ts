@@ -82,6 +82,14 @@ export const IP_RANGES_VALIDATION = {
     text.split(',').every((range) => parseIpRange(range.trim()) !== undefined),
 };
 
+const CONSUL_TRUSTED_PROXIES: ListenerSetting = {
+  name: 'trusted-proxies',
+  value: 'ranges',
+  purpose:
+    "load balancers whose X-Forwarded-For header names a Consul client's machine (default: none)",
+  ...IP_RANGES_VALIDATION,
+};
+
 const DNS_SETTINGS: readonly ListenerSetting[] = [
   {
     name: 'zone',
@@ -134,6 +142,7 @@ export const LISTENERS: readonly ListenerDefinition[] = [
     port: 8500,
     purpose: 'port for the Consul HTTP API',
     clientDescription: 'Consul clients',
+    settings: [CONSUL_TRUSTED_PROXIES],
     load: async () => (await import('./consul/server.js')).startConsulServer,
   },
   {

@@ -169,18 +169,7 @@ function createStatusRoute(path: string, read: (deps: CompatDeps) => unknown): C
   return { verb: 'GET', path, handle };
 }
 
-function getAgentSelf(_: CompatRequest, { service }: CompatDeps): CompatResponse {
-  const { name, clientAddress } = service.status().self;
-  const address = extractHost(clientAddress);
-  return jsonResponse({
-    Config: { Datacenter: DATACENTER, NodeName: name, Server: true, Version: '1.7.3' },
-    Member: { Name: name, Addr: address, Tags: { role: 'consul', dc: DATACENTER } },
-    Meta: {},
-  });
-}
-
 export const CATALOG_ROUTES: readonly CompatRoute[] = [
-  { verb: 'GET', path: '/v1/agent/self', handle: getAgentSelf },
   ...Object.entries(LIST_HANDLERS).map(([path, handle]) => ({
     verb: 'GET' as const,
     path,

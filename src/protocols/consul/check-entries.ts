@@ -106,28 +106,39 @@ function toNamedChecks(instance: Instance): ConsulCheck[] {
   });
 }
 
+function describeMaintenance(subject: 'node' | 'service', reason: string) {
+  const Notes =
+    reason ||
+    `Maintenance mode is enabled for this ${subject}, but no reason was provided. This is a default message.`;
+  return { Status: 'critical', Notes, Output: '', Type: 'maintenance' } as const;
+}
+
+/** Returns the check of a node in maintenance mode, which needs no instance. */
+export function toNodeMaintenanceCheck(nodeName: string, reason: string): ConsulCheck {
+  return {
+    Node: nodeName,
+    CheckID: '_node_maintenance',
+    Name: 'Node Maintenance Mode',
+    ...describeMaintenance('node', reason),
+    ServiceID: '',
+    ServiceName: '',
+    ServiceTags: [],
+    CreateIndex: 0,
+    ModifyIndex: 0,
+  };
+}
+
 function toMaintenanceChecks(instance: Instance): ConsulCheck[] {
   return (instance.maintenance ?? []).map(({ scope, reason }: Maintenance): ConsulCheck => {
-    const subject = scope === 'host' ? 'node' : 'service';
-    const check: ConsulCheck = {
-      ...createCheck(instance),
-      Status: 'critical',
-      Notes:
-        reason ||
-        `Maintenance mode is enabled for this ${subject}, but no reason was provided. This is a default message.`,
-      Type: 'maintenance',
-    };
-    if (scope === 'instance') {
-      const CheckID = `_service_maintenance:${check.ServiceID}`;
-      return { ...check, CheckID, Name: 'Service Maintenance Mode' };
-    }
+    const check = createCheck(instance);
+    const { Node, ServiceID, CreateIndex, ModifyIndex } = check;
+    if (scope === 'host')
+      return { ...toNodeMaintenanceCheck(Node, reason), CreateIndex, ModifyIndex };
     return {
       ...check,
-      CheckID: '_node_maintenance',
-      Name: 'Node Maintenance Mode',
-      ServiceID: '',
-      ServiceName: '',
-      ServiceTags: [],
+      ...describeMaintenance('service', reason),
+      CheckID: `_service_maintenance:${ServiceID}`,
+      Name: 'Service Maintenance Mode',
     };
   });
 }

@@ -4,13 +4,16 @@
  */
 
 import { CheckAllowlist } from '../../health/allowlist.js';
+import { parseIpRange } from '../../lib/net/address.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type CompatApi, type CompatRoute, createErrorMapper } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
-import { agentRoutes } from './agent-endpoints.js';
+import type { AgentSettings } from './agent.js';
+import { agentWriteRoutes } from './agent-endpoints.js';
+import { agentReadRoutes } from './agent-queries.js';
 import { CATALOG_ROUTES } from './catalog-endpoints.js';
-import { ConsulHealthChecker } from './health-checker.js';
+import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
 import { KV_ROUTES } from './kv/routes.js';
 import { toPrincipal } from './query-options.js';
 import { createSessionsError } from './unsupported.js';
@@ -41,9 +44,16 @@ const SESSION_ROUTES: readonly CompatRoute[] = (['GET', 'PUT'] as const).map((ve
   },
 }));
 
-const consulApi = (allowlist: CheckAllowlist): CompatApi => ({
+export const createConsulApi = (settings: AgentSettings): CompatApi => ({
   name: 'consul',
-  routes: [...agentRoutes(allowlist), ...CATALOG_ROUTES, ...KV_ROUTES, ...SESSION_ROUTES],
+  routes: [
+    ...agentWriteRoutes(settings),
+    ...agentReadRoutes(settings),
+    ...CATALOG_WRITE_ROUTES,
+    ...CATALOG_ROUTES,
+    ...KV_ROUTES,
+    ...SESSION_ROUTES,
+  ],
   getAuthorization: ({ headers, query }) => {
     // Clients without a token send an empty one.
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
@@ -51,11 +61,13 @@ const consulApi = (allowlist: CheckAllowlist): CompatApi => ({
   },
   getPrincipal: toPrincipal,
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
-  ...(!allowlist.isEmpty && {
-    startBackgroundTasks: (deps) => new ConsulHealthChecker(deps, allowlist).start(),
-  }),
 });
 
 export function startConsulServer(context: ProtocolContext): Promise<ProtocolServer> {
-  return startCompatServer(context, consulApi(new CheckAllowlist(context.checkNetworks)));
+  const proxies = context.settings?.['trusted-proxies']?.split(',') ?? [];
+  const api = createConsulApi({
+    allowlist: new CheckAllowlist(context.checkNetworks),
+    trustedProxies: proxies.map((range) => parseIpRange(range.trim())!),
+  });
+  return startCompatServer(context, api);
 }

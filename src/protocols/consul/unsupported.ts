@@ -15,3 +15,9 @@ export function createFlagsError(field: string): RollcallError {
   const text = `${field} must be 0, because Rollcall stores no flags: put the number into the value, and ${LOCK_ALTERNATIVES}`;
   return new RollcallError('UNIMPLEMENTED', text);
 }
+
+/** In Consul, a check without a service affects all services of its node. */
+export function createNodeCheckError(checkId: string): RollcallError {
+  const text = `check "${checkId}" needs a ServiceID, because Rollcall has no checks of a whole node: add it to each service`;
+  return new RollcallError('INVALID_ARGUMENT', text);
+}

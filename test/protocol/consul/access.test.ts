@@ -4,19 +4,14 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CheckAllowlist } from '../../../src/health/allowlist.js';
-import { agentRoutes } from '../../../src/protocols/consul/agent-endpoints.js';
-import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog-endpoints.js';
-import { KV_ROUTES } from '../../../src/protocols/consul/kv/routes.js';
-import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { createConsulApi, startConsulServer } from '../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
 const ROUTES = [
-  ...agentRoutes(new CheckAllowlist(undefined)),
-  ...CATALOG_ROUTES,
-  ...KV_ROUTES,
+  ...createConsulApi({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }).routes,
   ...EUREKA_API.routes,
 ];
 const PUBLIC_PATHS = ['/v1/catalog/datacenters', '/v1/status/leader'];
@@ -76,7 +71,9 @@ test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
   async (verb, path) => {
     for (const query of ['', '?ns=staging']) {
       const [present, absent] = await Promise.all(
-        ['db', 'none'].map((name) => send(`${verb} ${path.replace(/:\w+/g, name)}${query}`)),
+        ['db', 'none'].map((name) =>
+          send(`${verb} ${path.replace(/:\w+(\{.*\})?/g, name)}${query}`),
+        ),
       );
       expect(present!.status).toBe(PUBLIC_PATHS.includes(path) ? 200 : 403);
       expect(present).toEqual(absent);
@@ -103,6 +100,9 @@ test.each([
   'PUT /v1/agent/service/deregister/NAME',
   'PUT /v1/agent/service/maintenance/NAME?enable=true',
   'PUT /v1/agent/check/fail/service:NAME',
+  'PUT /v1/agent/check/deregister/service:NAME',
+  'GET /v1/agent/service/NAME',
+  'GET /v1/agent/health/service/name/NAME',
   'GET /v1/health/service/NAME',
   'GET /eureka/apps/NAME',
 ])('%s does not reveal a service on which the token has no permission', async (request) => {
@@ -134,10 +134,31 @@ test('a token with only `register` can update and deregister its own Consul regi
   for (const [request, expected] of [
     ['check/pass/service:web', ['UP']],
     ['maintenance?enable=true', ['DOWN']],
+    ['maintenance?enable=false', ['UP']],
+    ['service/maintenance/web?enable=true', ['DOWN']],
     ['service/maintenance/web?enable=false', ['UP']],
     ['service/deregister/web', []],
   ] as const) {
     const status = await getStatus(`PUT /v1/agent/${request}`, 'web');
     expect([request, status, await states()]).toEqual([request, 200, expected]);
+    expect((await admin.instances('db')).instances[0]!.maintenance).toBeUndefined();
   }
+});
+
+test.each([
+  ['only `read`', 'reader'],
+  ['the same permissions as the owner', 'rival'],
+])('a token with %s cannot change or remove the services of a catalog node', async (_, token) => {
+  const { access } = admin.admin;
+  tokens.rival ??= await access.createToken('rival', { roles: ['web'] });
+  const node = { Node: 'external', Address: '10.0.0.1' };
+  const body = { ...node, Service: { Service: 'web', Port: 80 } };
+  expect((await send('PUT /v1/catalog/register', 'web', body)).status).toBe(200);
+  const check = { ...node, Check: { Name: 'down', ServiceID: 'web' } };
+  for (const change of [check, { ...body, Address: '10.0.0.2' }])
+    expect((await send('PUT /v1/catalog/register', token, change)).status).toBe(403);
+  expect((await send('PUT /v1/catalog/deregister', token, node)).status).toBe(403);
+  expect((await admin.instances('web')).instances).toMatchObject([
+    { address: '10.0.0.1', state: 'UP' },
+  ]);
 });

@@ -1,16 +1,10 @@
-/**
- * Tests that programs that register through the Consul agent API stay in the catalog as long as
- * they pass their TTL checks. Replays requests recorded from such programs.
- */
+/** Tests Consul's agent API, partly with requests that were recorded from real programs. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/model/limits.js';
 import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
-/**
- * A TTL that outlasts the tests, so that only the instance under test times out. If several timed
- * out together, self-preservation would keep them listed.
- */
-const LONG_TTL = '600s';
+const TTL = '600s';
 
 let consul: ConsulHarness;
 beforeAll(async () => {
@@ -18,158 +12,245 @@ beforeAll(async () => {
 });
 afterAll(() => consul.stop());
 
-const put = (path: string, body?: object) =>
-  consul.request(path, { method: 'PUT', ...(body && { body: JSON.stringify(body) }) });
-const register = (body: object) => put('/v1/agent/service/register', body);
+async function put(path: string, body?: object): Promise<void> {
+  const { status, body: text } = await consul.put(`agent/${path}`, body);
+  expect([path, status, text]).toEqual([path, 200, '']);
+}
+
+const register = (body: object) => put('service/register', body);
+const get = async (path: string) => (await consul.request(`/v1/${path}`)).body;
 const listInstances = async (service: string) => (await consul.client.instances(service)).instances;
-const getHealth = async (name: string) => (await consul.request(`/v1/health/service/${name}`)).body;
+const getStates = async (service: string) =>
+  (await listInstances(service)).map(({ state }) => state);
+const getCheck = async (id: string) => (await get('agent/checks'))[id];
+const getCheckIds = async (name: string) =>
+  Object.keys(await get(`agent/checks?filter=ServiceName=="${name}"`));
 
 test('a Consul registration reads back as it was sent, and appears in the catalog for other clients', async () => {
-  const registration = {
+  const fields = {
     ID: 'web/1',
-    Name: 'web',
     Port: 8080,
     Address: '10.0.0.5',
-    Meta: { owner: 'ann' },
+    Meta: { owner: 'ann', constructor: 'x' },
     Tags: ['urlprefix-/a', 'version=2', 'urlprefix-/a'],
-    Weights: { Passing: 10 },
-    Check: { TTL: LONG_TTL, Status: 'passing', Notes: null },
+    Weights: { Passing: 10, Warning: 3 },
+    TaggedAddresses: { grpc: { Address: 'grpc://10.0.0.5:9000', Port: 9000 } },
+    EnableTagOverride: true,
   };
-  expect((await register(registration)).status).toBe(200);
-  expect(await getHealth('web')).toMatchObject([
-    {
-      Service: {
-        ID: 'web/1',
-        Service: 'web',
-        Address: '10.0.0.5',
-        Port: 8080,
-        Tags: registration.Tags,
-        Meta: { owner: 'ann' },
-        Weights: { Passing: 1_000 },
-      },
-      Checks: [{ CheckID: 'service:web/1', Status: 'passing' }],
-    },
+  await register({ ...fields, Name: 'web', Check: { TTL, Status: 'passing', Notes: null } });
+  const service = { ...fields, Service: 'web' };
+  expect(await get('health/service/web')).toMatchObject([
+    { Service: service, Checks: [{ CheckID: 'service:web/1', Status: 'passing' }] },
   ]);
-  expect(await listInstances('web')).toMatchObject([
-    { address: '10.0.0.5', weight: 1_000, state: 'UP', tags: { version: '2', owner: 'ann' } },
-  ]);
-  expect(Object.keys((await consul.request('/v1/agent/services')).body)).toEqual(['web/1']);
+  const agentService = { ...service, Datacenter: 'dc1' };
+  expect((await get('agent/services'))['web/1']).toEqual(agentService);
+  for (const id of ['web/1', 'web%2F1'])
+    expect(await get(`agent/service/${id}`)).toEqual(agentService);
+  const [instance] = await listInstances('web');
+  expect(instance).toMatchObject({ address: '10.0.0.5', weight: 1_000, state: 'UP' });
+  expect(instance!.tags).toEqual({ 'urlprefix-/a': '', version: '2', ...fields.Meta });
 });
 
-test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
+test.each([{ TTL, Status: 'passing' }, undefined])(
   'repeating an identical Consul registration does not change the index (check: %j)',
   async (Check) => {
     const name = Check ? 'again-checked' : 'again';
-    const body = { Name: name, ID: 'a/b', Port: 1, ...(Check && { Check }) };
+    const body = { Name: name, ID: 'a/b', Port: 1, Check };
     await register(body);
     const { index } = await consul.request(`/v1/health/service/${name}`);
+    await consul.harness.time.advance(10);
     await register(body);
     expect((await consul.request(`/v1/health/service/${name}`)).index).toBe(index);
-    await put('/v1/agent/service/deregister/a%2Fb');
-    expect(await getHealth(name)).toEqual([]);
+    await put('service/deregister/a%2Fb');
+    expect(await get(`health/service/${name}`)).toEqual([]);
   },
 );
 
 test("a Consul registration from localhost without an address gets the member's advertised address", async () => {
   const remoteConsul = await ConsulHarness.start({ clientAddress: '10.0.0.9:8655' });
   onTestFinished(() => remoteConsul.stop());
-  for (const [Name, extraFields] of Object.entries({
-    plain: {},
-    checked: { Check: { TTL: '20s' } },
-  })) {
-    const body = JSON.stringify({ Name, Port: 1, ...extraFields });
-    await remoteConsul.request('/v1/agent/service/register', { method: 'PUT', body });
-    const [entry] = (await remoteConsul.request(`/v1/health/service/${Name}`)).body;
-    expect(entry.Service.Address).toBe('10.0.0.9');
+  await remoteConsul.put('agent/service/register', { Name: 'plain', Port: 1 });
+  const [entry] = (await remoteConsul.request('/v1/health/service/plain')).body;
+  expect(entry.Service.Address).toBe('10.0.0.9');
+});
+
+test('a Consul registration accepts any spelling of field names, and its check starts as critical', async () => {
+  const check = { ttl: TTL, deregister_critical_service_after: '5m' };
+  await register({ name: 'small', id: 'a', PORT: 1, check, tags: null, enable_tag_override: true });
+  expect(await get('agent/service/a')).toMatchObject({ Port: 1, EnableTagOverride: true });
+  expect(await getCheck('service:a')).toMatchObject({ Status: 'critical', Type: 'ttl' });
+});
+
+test('each heartbeat route sets the status and output of a check with its own CheckID', async () => {
+  await register({ Name: 'beats', Port: 1, Check: { CheckID: 'own:id', TTL, Notes: 'n' } });
+  for (const [path, body, Status, Output, state] of [
+    ['pass/own%3Aid?note=fine', undefined, 'passing', 'fine', 'UP'],
+    ['warn/own:id?note=slow', undefined, 'warning', 'slow', 'UP'],
+    ['fail/own:id', undefined, 'critical', '', 'DOWN'],
+    ['update/own:id', { status: 'passing', output: 'ok' }, 'passing', 'ok', 'UP'],
+  ] as const) {
+    await put(`check/${path}`, body);
+    expect(await getCheck('own:id')).toMatchObject({ Status, Output, Notes: 'n' });
+    expect(await getStates('beats')).toEqual([state]);
+    expect(await get('health/service/beats?passing')).toHaveLength(Status === 'passing' ? 1 : 0);
   }
 });
 
-test('a Consul registration with weight 10 gets ten times the weight of one without a weight', async () => {
-  await register({ Name: 'weighed', ID: 'a', Port: 1 });
-  await register({ Name: 'weighed', ID: 'b', Port: 2, Weights: { Passing: 10, Warning: 1 } });
-  const [a, b] = (await getHealth('weighed')).map(
-    (entry: { Service: { Weights: { Passing: number } } }) => entry.Service.Weights.Passing,
-  );
-  expect(b / a).toBe(10);
+test('a heartbeat with a megabyte of output is accepted, and the output is truncated visibly', async () => {
+  await register({ Name: 'verbose', Port: 1, Check: { TTL } });
+  await put('check/update/service:verbose', { Status: 'passing', Output: 'é'.repeat(2 ** 19) });
+  const { Status, Output } = await getCheck('service:verbose');
+  expect([Status, Output]).toEqual(['passing', mentioning('éé', 'truncated')]);
+  expect(Buffer.byteLength(Output)).toBeLessThanOrEqual(CHECK_OUTPUT_BYTES_MAX);
 });
 
-test('registering again through the Consul API keeps the check status and maintenance mode', async () => {
-  const body = { Name: 'repeats', Port: 1, Check: { TTL: LONG_TTL } };
-  const status = async () => (await getHealth('repeats'))[0].Checks[0].Status;
-  await register(body);
-  await put('/v1/agent/check/pass/service:repeats');
-  await register(body);
-  expect(await status()).toBe('passing');
-  await put('/v1/agent/service/maintenance/repeats?enable=true&reason=disk');
-  await register(body);
-  await put('/v1/agent/check/pass/service:repeats');
-  expect((await getHealth('repeats'))[0].Checks[0]).toMatchObject({ Output: 'DOWN: disk' });
-});
-
-test('a Consul registration accepts lowercase field names, and its TTL check starts as critical', async () => {
-  await register({ name: 'small', id: 'a', port: 1, check: { ttl: LONG_TTL }, tags: null });
-  const status = async () => (await getHealth('small'))[0].Checks[0].Status;
-  expect(await status()).toBe('critical');
-  expect((await put('/v1/agent/check/pass/service%3Aa')).status).toBe(200);
-  expect(await status()).toBe('passing');
-  await put('/v1/agent/check/update/service:a', { Status: 'critical', Output: 'no disk' });
-  expect(await status()).toBe('critical');
-  await put('/v1/agent/check/warn/service:a');
-  expect(await status()).toBe('passing');
-});
-
-test('a Consul instance is removed when its TTL expires, and returns when its check passes again', async () => {
-  await register({ Name: 'silent', Port: 1, Check: { TTL: '40s', Status: 'passing' } });
-  await consul.harness.time.advance(42_000);
-  await expect.poll(() => getHealth('silent')).toEqual([]);
-  expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(200);
-  expect(await getHealth('silent')).toMatchObject([{ Checks: [{ Status: 'passing' }] }]);
-  await put('/v1/agent/service/deregister/silent');
-  expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(500);
-});
-
-test('a Consul service without a check stays until deregistered, and deregistering twice is no error', async () => {
-  await register({ Name: 'plain', Port: 1 });
-  expect(await listInstances('plain')).toMatchObject([{ state: 'UP' }]);
-  for (let i = 0; i < 2; i++)
-    expect((await put('/v1/agent/service/deregister/plain')).status).toBe(200);
+test('"Check":{} means no check, and deregistering twice is no error', async () => {
+  await register({ Name: 'plain', Port: 1, Check: {}, Checks: null });
+  expect(await getStates('plain')).toEqual(['UP']);
+  expect(await getCheckIds('plain')).toEqual([]);
+  for (let i = 0; i < 2; i++) await put('service/deregister/plain');
   expect(await listInstances('plain')).toEqual([]);
 });
 
-test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
-  'a Consul instance in maintenance mode is critical even while its check passes (check: %j)',
-  async (Check) => {
-    await register({ Name: 'kept-away', Port: 1, ...(Check && { Check }) });
-    const path = '/v1/agent/service/maintenance/kept-away';
-    expect((await put(`${path}?enable=true&reason=disk`)).status).toBe(200);
-    if (Check) await put('/v1/agent/check/pass/service:kept-away');
-    const [check] = (await getHealth('kept-away'))[0].Checks;
-    expect(check).toMatchObject({ Status: 'critical', Output: 'DOWN: disk' });
-    await put(`${path}?enable=false`);
-    expect((await getHealth('kept-away'))[0].Checks[0].Status).toBe('passing');
-    await put('/v1/agent/service/deregister/kept-away');
+test('registering again keeps the status, the other checks and maintenance mode, also under a new name', async () => {
+  const body = { ID: 'repeats', Port: 1, Check: { TTL } };
+  await register({ ...body, Name: 'before' });
+  await put('check/pass/service:repeats');
+  await put('check/register', { Name: 'extra', ServiceID: 'repeats', TTL, Status: 'warning' });
+  await put('service/maintenance/repeats?enable=true&reason=disk');
+  for (const Name of ['before', 'after']) {
+    await register({ ...body, Name });
+    expect(await get(`agent/checks?filter=ServiceName=="${Name}"`)).toMatchObject({
+      'service:repeats': { Status: 'passing' },
+      extra: { Status: 'warning' },
+      '_service_maintenance:repeats': { Notes: 'disk' },
+    });
+  }
+  expect(await listInstances('before')).toEqual([]);
+});
+
+test('replace-existing-checks removes the checks that the registration does not name', async () => {
+  await register({ Name: 'replaced', Port: 1, Check: { CheckID: 'old', TTL } });
+  const body = { Name: 'replaced', Port: 1, Check: { CheckID: 'new', TTL } };
+  await put('service/register?replace-existing-checks=true', body);
+  expect(await getCheckIds('replaced')).toEqual(['new']);
+});
+
+test('check/register of an existing check keeps its status, as go-zero needs, and check/deregister removes it', async () => {
+  await register({ Name: 'zero', Port: 1, Checks: [{ CheckID: 'z', TTL, Status: 'passing' }] });
+  await put('check/register', { ID: 'z', Name: 'renamed', ServiceID: 'zero', TTL });
+  expect(await getCheck('z')).toMatchObject({ Name: 'renamed', Status: 'passing' });
+  await put('check/fail/z');
+  for (let i = 0; i < 2; i++) await put('check/deregister/z');
+  expect([await getCheckIds('zero'), await getStates('zero')]).toEqual([[], ['UP']]);
+});
+
+test('a check ID that another service of the machine has moves to the new service', async () => {
+  for (const Name of ['first', 'second'])
+    await register({ Name, Port: 1, Check: { CheckID: 'shared', TTL } });
+  await put('check/pass/shared');
+  expect([await getCheckIds('first'), await getCheckIds('second')]).toEqual([[], ['shared']]);
+});
+
+test.each(['passing', 'critical'])(
+  'service maintenance is a separate check, and ending it leaves a %s check as it is',
+  async (Status) => {
+    const Name = `maintained-${Status}`;
+    await register({ Name, Port: 1, Check: { TTL, Status } });
+    for (const reason of ['disk', 'later'])
+      await put(`service/maintenance/${Name}?enable=true&reason=${reason}`);
+    expect(await getCheck(`_service_maintenance:${Name}`)).toMatchObject({
+      Status: 'critical',
+      Notes: 'disk',
+    });
+    expect(await getCheck(`service:${Name}`)).toMatchObject({ Status });
+    expect(await getStates(Name)).toEqual(['DOWN']);
+    await put(`service/maintenance/${Name}?enable=false`);
+    expect(await getCheckIds(Name)).toEqual([`service:${Name}`]);
+    expect(await getStates(Name)).toEqual([Status === 'passing' ? 'UP' : 'DOWN']);
   },
 );
 
-test.each([
-  [
-    { Name: 'a', Port: 1, Check: { HTTP: 'http://10.0.0.1/', Interval: '10s' } },
-    ['--consul-checks'],
-  ],
-  [{ Name: 'a', Port: 1, Check: { GRPC: '10.0.0.1:1' } }, ['GRPC']],
-  [{ Name: 'a' }, ['Port']],
-  [{ Name: 'a/b', Port: 1 }, ['/']],
-  [{ Name: 'a', Port: 1, Tags: 'x' }, ['Tags']],
-  [{ Name: 'a', Port: 1, Check: { TTL: 'soon' } }, ['TTL', 'soon']],
-  [[], ['JSON']],
-])('the invalid Consul registration %j is rejected with 400', async (body, mentions) => {
-  const { status, body: errorText } = await register(body);
-  expect([status, errorText]).toEqual([400, mentioning(...mentions)]);
+test('node maintenance covers services that register later, and is separate from service maintenance', async () => {
+  const node = await ConsulHarness.start();
+  onTestFinished(() => node.stop());
+  const getChecks = async () => (await node.request('/v1/agent/checks')).body;
+  const countPassing = async () =>
+    (await node.request('/v1/health/service/db?passing')).body.length;
+  await node.put('agent/maintenance?enable=1&reason=kernel');
+  expect(await getChecks()).toMatchObject({ _node_maintenance: { Notes: 'kernel' } });
+  await node.put('agent/service/register', { Name: 'db', Port: 1 });
+  await node.put('agent/service/maintenance/db?enable=false');
+  expect(await countPassing()).toBe(0);
+  await node.put('agent/service/maintenance/db?enable=true');
+  await node.put('agent/maintenance?enable=false');
+  expect(Object.keys(await getChecks())).toEqual(['_service_maintenance:db']);
+  await node.put('agent/check/deregister/_service_maintenance:db');
+  expect(await countPassing()).toBe(1);
 });
+
+test.each(['id', 'name'])(
+  'agent/health/service/%s reports the health in its status',
+  async (by) => {
+    const Name = `by-${by}`;
+    const path = `/v1/agent/health/service/${by}/${Name}`;
+    expect((await consul.request(path)).status).toBe(404);
+    await register({ Name, Port: 1, Check: { TTL } });
+    for (const [change, status, health] of [
+      [`check/pass/service:${Name}`, 200, 'passing'],
+      [`check/warn/service:${Name}`, 429, 'warning'],
+      [`check/fail/service:${Name}`, 503, 'critical'],
+      [`service/maintenance/${Name}?enable=true`, 503, 'maintenance'],
+    ] as const) {
+      await put(change);
+      const entry = { AggregatedStatus: health, Service: { ID: Name } };
+      expect(await consul.request(path)).toMatchObject({
+        status,
+        body: by === 'id' ? entry : [entry],
+      });
+      expect(await consul.request(`${path}?format=text`)).toMatchObject({ status, body: health });
+    }
+  },
+);
+
+test('filter= narrows agent/services, and is refused where it has no effect', async () => {
+  for (const env of ['prod', 'test']) await register({ Name: env, Port: 1, Meta: { env } });
+  expect(Object.keys(await get('agent/services?filter=Meta.env==prod'))).toEqual(['prod']);
+  for (const path of ['services?filter=Nothing==1', 'members?filter=Name==a'])
+    expect((await consul.request(`/v1/agent/${path}`)).status).toBe(400);
+});
+
+test('agent/self, agent/members and agent/host describe the member', async () => {
+  const { Config, Member, Stats } = await get('agent/self');
+  expect(Config).toMatchObject({ Datacenter: 'dc1', Revision: expect.any(String) });
+  expect(Stats.consul.leader).toBe('true');
+  expect(Member).toMatchObject({ Name: Config.NodeName, Addr: '127.0.0.1', Status: 1 });
+  expect(await get('agent/members')).toEqual([Member]);
+  expect((await get('agent/host')).Host).toEqual({ hostname: Config.NodeName });
+});
+
+test.each([
+  ['PUT check/pass/none', undefined, 500, 'CheckID "none" does not have associated TTL'],
+  ['PUT check/update/none', {}, 400, "Invalid check status: ''"],
+  ['PUT check/register', { TTL }, 400, 'Missing check name'],
+  ['PUT check/register', { Name: 'c', TTL, ServiceID: 'x' }, 500, 'ServiceID "x" does not exist'],
+  ['PUT service/register', { Port: 1 }, 400, 'Missing service name'],
+  ['PUT service/maintenance/x?enable=true', undefined, 404, 'No service registered with ID "x"'],
+  ['PUT maintenance', undefined, 400, 'Missing value for enable'],
+  ['PUT maintenance?enable=yes', undefined, 400, 'Invalid value for enable: "yes"'],
+  ['GET service/x', undefined, 404, 'unknown service ID: x'],
+])(
+  "%s with the body %j fails with Consul's status and text",
+  async (request, body, status, text) => {
+    const [method = '', path] = request.split(' ');
+    const options = { method, ...(body && { body: JSON.stringify(body) }) };
+    const response = await consul.request(`/v1/agent/${path}`, options);
+    expect([response.status, response.body]).toEqual([status, `${text}\n`]);
+  },
+);
 
 test('a Consul registration with a cross-site Origin header is rejected with 403', async () => {
   const headers = { origin: 'https://example.org' };
-  const body = JSON.stringify({ Name: 'page', Port: 1 });
-  const path = '/v1/agent/service/register';
-  expect((await consul.request(path, { method: 'PUT', headers, body })).status).toBe(403);
+  const response = await consul.put('agent/service/register', { Name: 'page', Port: 1 }, headers);
+  expect(response.status).toBe(403);
 });

@@ -65,35 +65,49 @@ test.each([
   expect(await read()).toEqual(expected);
 });
 
-test('a Consul HTTP check does not follow redirects', async () => {
-  let visits = 0;
-  const redirectTarget = await serve((_, response) => response.end(String(++visits)));
-  let checkCount = 0;
-  const redirectingServer = await serve((_, response) => {
-    checkCount++;
-    response.writeHead(302, { location: `http://127.0.0.1:${redirectTarget.port}/` }).end();
+test.each([
+  [false, 'passing'],
+  [true, 'critical'],
+])(
+  'a redirected Consul HTTP check with DisableRedirects %s is %s',
+  async (DisableRedirects, status) => {
+    const { port } = await serve(({ url }, response) =>
+      response.writeHead(url === '/' ? 302 : 200, { location: '/health' }).end(),
+    );
+    const Name = `redirect-${status}`;
+    const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s', Status: 'warning' };
+    await register({ Name, Port: 1, Check: { ...Check, DisableRedirects } });
+    await waitForStatus(Name, status);
+  },
+);
+
+test('a Consul HTTP check of localhost sends its method and headers, with the Host that it names', async () => {
+  const requests: object[] = [];
+  const { port } = await serve(({ method, headers }, response) => {
+    requests.push({ method, headers });
+    response.end();
   });
-  const Check = {
-    HTTP: `http://127.0.0.1:${redirectingServer.port}/`,
-    Interval: '1s',
-    Status: 'passing',
-  };
-  await register({ Name: 'redirects', Port: 1, Check });
-  await waitForStatus('redirects', 'critical');
-  expect([checkCount > 0, visits]).toEqual([true, 0]);
+  const Header = { 'X-Key': ['secret'] };
+  const Check = { HTTP: `http://localhost:${port}/`, Interval: '2000ms', Method: 'HEAD', Header };
+  await register({ Name: 'armeria', Port: 1, Check: { ...Check, OutputMaxSize: 4096 } });
+  await waitForStatus('armeria', 'passing');
+  const headers = { 'x-key': 'secret', host: `localhost:${port}` };
+  expect(requests[0]).toMatchObject({ method: 'HEAD', headers });
+});
+
+test('a Consul check with GRPC and TCP, as Kitex registers it, is a TCP check', async () => {
+  const { port } = await serve((_, response) => response.end());
+  const Check = { GRPC: '127.0.0.1:1', TCP: `127.0.0.1:${port}`, Interval: '5s' };
+  await register({ Name: 'kitex', Port: 1, Check });
+  await waitForStatus('kitex', 'passing');
 });
 
 test.each([
   [{ HTTP: 'http://10.0.0.1/' }, ['10.0.0.1', '--consul-checks']],
   [{ HTTP: 'http://[::ffff:169.254.169.254]/latest' }, ['::ffff:a9fe:a9fe', '--consul-checks']],
   [{ HTTP: 'http://2130706434/' }, ['127.0.0.2', '--consul-checks']],
-  [{ HTTP: 'file:///etc/passwd' }, ['http://', 'file:///etc/passwd']],
-  [{ TCP: '127.0.0.1' }, ['TCP', '127.0.0.1']],
-  [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, ['GET', 'Method']],
-  [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, ['GET', 'Header']],
-  [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, ['Interval', 'soon']],
 ])(
-  'a Consul registration with the disallowed or invalid check %j is rejected with 400',
+  'a Consul registration with the disallowed check %j is rejected with 400',
   async (check, mentions) => {
     const response = await register({
       Name: 'refused',
@@ -104,23 +118,25 @@ test.each([
   },
 );
 
-test('a Consul TCP check outside the default namespace is rejected, whether selected by ?ns or by token', async () => {
+test('a Consul check is refused while no network is allowed', async () => {
+  const restricted = await ConsulHarness.start();
+  onTestFinished(() => restricted.stop());
+  const Check = { GRPC: 'db.example.com:1', Interval: '1s' };
+  const response = await restricted.put('agent/service/register', { Name: 'a', Port: 1, Check });
+  expect([response.status, response.body]).toEqual([400, mentioning('--consul-checks')]);
+});
+
+test('a Consul TCP check runs in the namespace of its token', async () => {
   await consul.client.admin.createNamespace('team');
   const owner = connect(consul.harness.address, { namespace: 'team' });
   onTestFinished(() => owner.close());
   const token = await owner.admin.access.createToken('server', { roles: ['service'] });
-  const Check = { TCP: '127.0.0.1:1', Interval: '1s' };
-  const body = JSON.stringify({ Name: 'elsewhere', Port: 1, Check });
-  for (const [query, presentedToken] of [
-    ['?ns=team', ''],
-    ['', token],
-  ] as const) {
-    const headers = { 'x-consul-token': presentedToken };
-    const path = `/v1/agent/service/register${query}`;
-    const response = await consul.request(path, { method: 'PUT', body, headers });
-    expect(response.status).toBe(400);
-    expect(response.body).toMatchSnapshot();
-  }
+  const headers = { 'x-consul-token': token };
+  const { port } = await serve((_, response) => response.end());
+  const Check = { TCP: `127.0.0.1:${port}`, Interval: '1s' };
+  await consul.put('agent/service/register', { Name: 'elsewhere', Port: 1, Check }, headers);
+  await runChecksUntil(consul, () => checkStatus(consul, 'elsewhere', headers), 'passing');
+  expect(await checkStatus(consul, 'elsewhere')).toBeUndefined();
 });
 
 test('in enforce mode, members run Consul checks only for tokens that may register the service', async () => {

@@ -88,9 +88,38 @@ test.each(EITHER_ORDER)(
 test('an expired instance with two TTL checks is critical until both pass again', async () => {
   await register('expired', ttlChecks(undefined, '40s'));
   await time.advance(42_000);
-  expect(await getStatus('expired')).toBeUndefined();
+  expect(await getStatus('expired')).toBe('critical');
   await put('check/pass/service:expired:1');
   expect(await getStatus('expired')).toBe('critical');
   await put('check/pass/service:expired:2');
   expect(await getStatus('expired')).toBe('passing');
+});
+
+test('each TTL check has its own TTL', async () => {
+  await register(
+    'own-ttl',
+    ['30s', '10m'].map((TTL) => ({ TTL, Status: 'passing' })),
+  );
+  await time.advance(20_000);
+  await put('check/pass/service:own-ttl:2');
+  await time.advance(12_000);
+  const { body } = await consul.request('/v1/health/checks/own-ttl');
+  expect(body).toMatchObject([{ Status: 'critical' }, { Status: 'passing' }]);
+});
+
+test('a TCP check and a TTL check, as Kratos registers them, must both pass', async () => {
+  const { server, port } = await serve((_, response) => response.end());
+  await register('kratos', [
+    { TCP: `127.0.0.1:${port}`, Interval: '1s', Timeout: '5s' },
+    { CheckID: 'service:kratos', TTL: '10m', DeregisterCriticalServiceAfter: '600s' },
+  ]);
+  const probe = '/v1/agent/check/pass/service:kratos:1';
+  expect((await consul.request(probe, { method: 'PUT' })).status).toBe(500);
+  expect(await getStatus('kratos')).toBe('critical');
+  await put('check/update/service:kratos', { Status: 'passing', Output: 'pass' });
+  await expectAfterChecks('kratos', 'passing');
+  server.close();
+  await expectAfterChecks('kratos', 'critical');
+  await put('check/pass/service:kratos');
+  expect(await getStatus('kratos')).toBe('critical');
 });

@@ -1,6 +1,7 @@
 /** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { send, startMembers } from '../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 async function start() {
@@ -34,6 +35,46 @@ test('an instance with a TTL check expires unless the check is passed in time', 
 
   await time.advance(25_000);
   expect(await passing()).toEqual([]);
+});
+
+test.each([
+  ['5m', 300_000],
+  [undefined, 3_600_000],
+])(
+  'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and then stays gone',
+  async (DeregisterCriticalServiceAfter, afterMs) => {
+    const { time, consul, register } = await start();
+    const getHealth = async () => (await consul.request('/v1/health/service/web')).body;
+    await register({ Check: { TTL: '10s', Status: 'passing', DeregisterCriticalServiceAfter } });
+    await time.advance(afterMs);
+    expect(await getHealth()).toMatchObject([{ Checks: [{ Status: 'critical' }] }]);
+    await time.advance(15_000);
+    expect(await getHealth()).toEqual([]);
+    expect((await consul.put('agent/check/pass/service:web')).status).toBe(500);
+  },
+);
+
+test('after a missed TTL and a change of leader, another member accepts the heartbeat', async () => {
+  const { time, listeners, advanceUntil, stopLeader } = await startMembers(3);
+  const put = (member: number, path: string, body?: object) =>
+    time.advanceUntil(
+      send(`${listeners[member]!.consul}/v1/agent/${path}`, {
+        method: 'PUT',
+        ...(body && { body }),
+      }),
+    );
+  const getHealth = () =>
+    time.advanceUntil(
+      send(`${listeners[0]!.consul}/v1/agent/health/service/id/web`, { method: 'GET' }),
+    );
+  const Check = { TTL: '10s', Status: 'passing' };
+  expect(await put(0, 'service/register', { Name: 'web', Port: 1, Check })).toBe(200);
+  for (const shouldStopLeader of [false, true]) {
+    await advanceUntil(async () => (await getHealth()) === 503);
+    if (shouldStopLeader) await stopLeader();
+    expect(await put(1, 'check/pass/service:web')).toBe(200);
+    expect(await getHealth()).toBe(200);
+  }
 });
 
 test('a blocking query returns the unchanged result when its wait has elapsed', async () => {

@@ -1,10 +1,12 @@
 /** Parses and validates the body of `PUT /v1/txn`. Field names are case-insensitive, as in Go. */
 import { invalidArgument, RollcallError } from '../../../model/errors.js';
 import { CONSUL_TXN_OPERATIONS_MAX } from '../limits.js';
-import { type JsonFields, readString, toJsonFields } from '../registration-parser.js';
 import { createFlagsError, createSessionsError } from '../unsupported.js';
 import { normalizeDeletePrefix, normalizeKey, textToKey } from './keys.js';
 import { type KvOperation, VERBS } from './transaction.js';
+
+/** The fields of a JSON object, keyed by lowercase name. */
+type JsonFields = ReadonlyMap<string, unknown>;
 
 const KV_FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session'];
 const SESSION_VERBS = ['lock', 'unlock', 'check-session'];
@@ -77,4 +79,18 @@ function readValue(fields: JsonFields): Uint8Array {
   if (text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text))
     return Buffer.from(text, 'base64');
   throw invalidArgument('Value must be encoded in base64, with padding');
+}
+
+function toJsonFields(value: unknown, description: string): JsonFields {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw invalidArgument(`${description} must be a JSON object`);
+  return new Map(
+    Object.entries(value).map(([name, fieldValue]) => [name.toLowerCase(), fieldValue]),
+  );
+}
+
+function readString(fields: JsonFields, name: string): string {
+  const value = fields.get(name.toLowerCase()) ?? '';
+  if (typeof value === 'string') return value;
+  throw invalidArgument(`${name} must be a string`);
 }

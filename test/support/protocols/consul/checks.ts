@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
+import { type CheckStatus, worstStatus } from '../../../../src/model/health-check.js';
 import type { ConsulHarness } from './harness.js';
 
 /** Starts an HTTP server on loopback for the current test. */
@@ -22,14 +23,15 @@ export async function serve(
   return { server, port: (server.address() as AddressInfo).port };
 }
 
-/** Returns the check status of the first instance of a service. */
+/** Returns the worst check status of the first instance of a service. */
 export async function checkStatus(
   consul: ConsulHarness,
   service: string,
   headers: Record<string, string> = {},
 ): Promise<string | undefined> {
   const { body } = await consul.request(`/v1/health/service/${service}`, { headers });
-  return body[0]?.Checks[0].Status;
+  const checks: { Status: CheckStatus }[] | undefined = body[0]?.Checks;
+  return checks && worstStatus(checks.map(({ Status }) => ({ status: Status })));
 }
 
 /** Advances the clock by one check interval at a time until `status` returns the expected value. */

@@ -3,6 +3,7 @@
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
+import type { ProtocolSettings } from '../../../../src/server/protocol-adapter.js';
 import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 
@@ -35,20 +36,31 @@ export class ConsulHarness {
     clientAddress = '127.0.0.1:2',
     checks,
     time,
+    settings,
   }: {
     readonly clientAddress?: string;
     readonly checks?: string;
     readonly time?: Time;
+    readonly settings?: ProtocolSettings;
   } = {}): Promise<ConsulHarness> {
     const options = { clientAddress, time, checkNetworks: checks };
     return new ConsulHarness(
-      await Harness.start({ ...options, extraListeners: [startConsulServer] }),
+      await Harness.start({
+        ...options,
+        extraListeners: [(context) => startConsulServer({ ...context, settings })],
+      }),
     );
   }
 
   async stop(): Promise<void> {
     await this.client.close();
     await this.harness.stop();
+  }
+
+  /** Sends a PUT request to a path below /v1, with a JSON body. */
+  put(path: string, body?: unknown, headers: Record<string, string> = {}): Promise<ConsulResponse> {
+    const text = body === undefined ? null : JSON.stringify(body);
+    return this.request(`/v1/${path}`, { method: 'PUT', headers, body: text });
   }
 
   async request(path: string, options: RequestInit = {}): Promise<ConsulResponse> {

@@ -1,0 +1,186 @@
+/**
+ * The read endpoints of Consul's agent API. They show the services of the client's machine as they
+ * were registered, regardless of routing, and the members of the cluster.
+ */
+import { extractHost, parseHostPort } from '../../lib/net/address.js';
+import { RollcallError } from '../../model/errors.js';
+import { type CheckStatus, worstStatus } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import type { MemberStatus } from '../../model/peer-messages.js';
+import type {
+  CompatDeps,
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from '../http-common/compat-api.js';
+import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
+import { jsonResponse } from './catalog-endpoints.js';
+import { toAgentChecks, toNodeMaintenanceCheck } from './check-entries.js';
+import { parseFilter, rejectFilter } from './filter/filter.js';
+import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
+import { DATACENTER, toConsulService } from './json-entries.js';
+
+/** The version of Consul that the API is compared with. */
+const CONSUL_VERSION = '1.7.3';
+/** Serf's codes for the status of a member. */
+const MEMBER_STATUS = { alive: 1, failed: 4 };
+const HTTP_STATUS_BY_HEALTH = { passing: 200, warning: 429, critical: 503, maintenance: 503 };
+
+type Handler = (request: CompatRequest, agent: Agent, deps: CompatDeps) => Promise<CompatResponse>;
+
+function toAgentService(instance: Instance) {
+  const { CreateIndex: _create, ModifyIndex: _modify, ...service } = toConsulService(instance);
+  return { ...service, Datacenter: DATACENTER };
+}
+
+const listServices: Handler = async ({ query }, agent) => {
+  const filter = parseFilter(query, SERVICE_SELECTORS);
+  const services = (await agent.list()).map(toAgentService).filter((item) => filter.matches(item));
+  return jsonResponse(toSortedObject(services.map((service) => [service.ID, service])));
+};
+
+const listChecks: Handler = async ({ query }, agent) => {
+  const filter = parseFilter(query, CHECK_SELECTORS);
+  const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
+  const checks = [
+    ...instances.flatMap(toAgentChecks),
+    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(agent.machine.address, reason)]),
+  ].filter((check) => filter.matches(check));
+  return jsonResponse(toSortedObject(checks.map((check) => [check.CheckID, check])));
+};
+
+/** Go encodes a map with its keys in order. */
+function toSortedObject(entries: readonly (readonly [string, unknown])[]): object {
+  return Object.fromEntries(entries.toSorted(([a], [b]) => Number(a > b) - Number(a < b)));
+}
+
+const getService: Handler = async ({ pathParams, query }, agent) => {
+  rejectFilter(query);
+  if (query.get('hash'))
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      '"hash" is not supported by Rollcall: use a blocking query on /v1/health/service',
+    );
+  const instance = await agent.findService(pathParams.id!);
+  if (instance === undefined)
+    throw new RollcallError('NO_NODE', `unknown service ID: ${pathParams.id}`);
+  return jsonResponse(toAgentService(instance));
+};
+
+function aggregateStatus(instances: readonly Instance[]): CheckStatus | 'maintenance' {
+  if (instances.some(({ maintenance = [] }) => maintenance.length > 0)) return 'maintenance';
+  return worstStatus(instances.flatMap(({ checks = [] }) => checks));
+}
+
+function toHealthEntry(instance: Instance) {
+  return {
+    AggregatedStatus: aggregateStatus([instance]),
+    Service: toAgentService(instance),
+    Checks: toAgentChecks(instance),
+  };
+}
+
+/** The HTTP status reports the health, for load balancers that use these routes as their check. */
+function healthResponse(
+  { query, headers }: CompatRequest,
+  instances: readonly Instance[],
+  { json, notFoundText }: { readonly json: unknown; readonly notFoundText: string },
+): CompatResponse {
+  rejectFilter(query);
+  const health = aggregateStatus(instances);
+  const status = instances.length === 0 ? 404 : HTTP_STATUS_BY_HEALTH[health];
+  const isText = query.get('format') === 'text' || headers.accept?.startsWith('text/plain');
+  if (!isText) return { ...jsonResponse(json), status };
+  const body = instances.length === 0 ? notFoundText : health;
+  return { status, headers: { 'content-type': 'text/plain' }, body };
+}
+
+const getHealthById: Handler = async (request, agent) => {
+  const { id } = request.pathParams;
+  const instance = await agent.findService(id!);
+  return healthResponse(request, instance ? [instance] : [], {
+    json: instance
+      ? toHealthEntry(instance)
+      : { AggregatedStatus: 'critical', Service: null, Checks: null },
+    notFoundText: `ServiceId ${id} not found`,
+  });
+};
+
+const getHealthByName: Handler = async (request, agent) => {
+  const { name } = request.pathParams;
+  const instances = (await agent.list()).filter(({ service }) => service === name);
+  return healthResponse(request, instances, {
+    json: instances.map(toHealthEntry),
+    notFoundText: `ServiceName ${name} Not Found`,
+  });
+};
+
+function toMember({ name, clientAddress, peerAddress }: MemberStatus, isReachable: boolean) {
+  return {
+    Name: name,
+    Addr: extractHost(clientAddress),
+    Port: parseHostPort(peerAddress)?.port ?? 0,
+    Tags: { build: `${CONSUL_VERSION}:`, dc: DATACENTER, role: 'consul', segment: '', vsn: '2' },
+    Status: isReachable ? MEMBER_STATUS.alive : MEMBER_STATUS.failed,
+    ProtocolMin: 1,
+    ProtocolMax: 5,
+    ProtocolCur: 2,
+    DelegateMin: 2,
+    DelegateMax: 5,
+    DelegateCur: 4,
+  };
+}
+
+const listMembers: Handler = async ({ query }, _, { service }) => {
+  rejectFilter(query);
+  return jsonResponse(service.members().map((view) => toMember(view.status, view.reachable)));
+};
+
+const getSelf: Handler = async (_request, _agent, { service }) => {
+  const { self, leader } = service.status();
+  const revision = `rollcall-${self.version}`;
+  return jsonResponse({
+    Config: {
+      Datacenter: DATACENTER,
+      NodeName: self.name,
+      Revision: revision,
+      Server: true,
+      Version: CONSUL_VERSION,
+    },
+    DebugConfig: {},
+    Member: toMember(self, true),
+    Stats: {
+      build: { prerelease: '', revision, version: CONSUL_VERSION },
+      consul: { known_datacenters: '1', leader: String(leader === self.name), server: 'true' },
+      serf_lan: { members: String(service.members().length) },
+    },
+    Meta: {},
+  });
+};
+
+/** go-micro uses this route to find an agent that responds. It reveals nothing about the host. */
+const getHost: Handler = async (_request, _agent, { service, time }) =>
+  jsonResponse({
+    Host: { hostname: service.status().self.name },
+    CollectionTime: time.wallMs() * 1e6,
+    Errors: null,
+  });
+
+const HANDLERS: Readonly<Record<string, Handler>> = {
+  services: listServices,
+  checks: listChecks,
+  'service/:id{.+}': getService,
+  'health/service/id/:id{.+}': getHealthById,
+  'health/service/name/:name': getHealthByName,
+  members: listMembers,
+  self: getSelf,
+  host: getHost,
+};
+
+export function agentReadRoutes(settings: AgentSettings): readonly CompatRoute[] {
+  return Object.entries(HANDLERS).map(([path, handler]) => ({
+    verb: 'GET',
+    path: `/v1/agent/${path}`,
+    handle: (request, deps) => handler(request, getLocalAgent(request, deps, settings), deps),
+  }));
+}

@@ -1,0 +1,219 @@
+/**
+ * Consul's agent for the duration of one request: the managed instances of one machine, addressed
+ * by Consul's service IDs and check IDs.
+ */
+import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
+import type { HostCaller, InstanceRef, ManagedInstances } from '../../api/managed-instances.js';
+import { resolveClientAddress } from '../../api/registration.js';
+import type { CheckAllowlist } from '../../health/allowlist.js';
+import type { IpRange } from '../../lib/net/address.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-changes.js';
+import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import type { CompatDeps, CompatRequest } from '../http-common/compat-api.js';
+import {
+  findDisplacedHolders,
+  findForwardedClient,
+  findReplaced,
+  hasExpired,
+  type Machine,
+  requireOneMachine,
+  selectOnly,
+} from './machines.js';
+import { toCatalogId } from './metadata.js';
+import { toPrincipal } from './query-options.js';
+import type { ParsedService } from './registration-parser.js';
+
+export interface AgentSettings {
+  /** The addresses that members may probe. */
+  readonly allowlist: CheckAllowlist;
+  /** The proxies whose X-Forwarded-For header names the client's machine. */
+  readonly trustedProxies: readonly IpRange[];
+}
+
+/** Returns the agent of the machine that sent the request. */
+export function getLocalAgent(
+  request: CompatRequest,
+  deps: CompatDeps,
+  { trustedProxies }: AgentSettings,
+): Agent {
+  const forwardedFor = String(request.headers['x-forwarded-for'] ?? '');
+  const client = findForwardedClient(request.address, forwardedFor, trustedProxies);
+  const host = client ?? request.address;
+  const address = resolveClientAddress(host, deps.service);
+  return new Agent({ host, address, isIdentified: client !== undefined }, request, deps);
+}
+
+function isSameInstance(first: InstanceRef, second: InstanceRef): boolean {
+  return first.service === second.service && first.id === second.id;
+}
+
+function exclude(instances: readonly Instance[], excluded: readonly InstanceRef[]): Instance[] {
+  return instances.filter((item) => !excluded.some((other) => isSameInstance(item, other)));
+}
+
+/** Ignores the error of a removal that another request has already carried out. */
+function ignoreMissing(error: unknown): void {
+  if (!isRollcallError(error, 'NO_NODE')) throw error;
+}
+
+/** Returns the checks for an instance that continues `previous` under another catalog path. */
+function inheritChecks(
+  { extension, revision }: Instance,
+  checks: readonly CheckSpec[],
+  replaceChecks: boolean,
+): readonly CheckSpec[] {
+  const spec = replaceChecks ? { checks } : ({ checks, keepsOtherChecks: true } as const);
+  return toExtensionSpec(applyExtensionSpec(extension, spec, { revision, time: 0 })).checks;
+}
+
+export class Agent {
+  readonly machine: Machine;
+  readonly #instances: ManagedInstances;
+  readonly #caller: HostCaller;
+
+  constructor(machine: Machine, request: CompatRequest, { managedInstances }: CompatDeps) {
+    this.machine = machine;
+    this.#instances = managedInstances;
+    this.#caller = { host: machine.host, principal: toPrincipal(request), timeoutMs: 0 };
+  }
+
+  /** Throws if the `Namespace` field of a body names another namespace than the request does. */
+  requireNamespace({ Namespace }: { readonly Namespace: string }): void {
+    const name = toNamespaceName(resolveNamespaceRoot(this.#caller.principal)) || DEFAULT_NAMESPACE;
+    if (Namespace !== '' && Namespace !== name)
+      throw invalidArgument(`Namespace must be "${name}", not "${Namespace}": select it with ?ns=`);
+  }
+
+  /** Returns the machine's instances of the services on which the client has a permission. */
+  list(): Promise<readonly Instance[]> {
+    return this.#instances.find({ host: this.machine.host }, this.#caller);
+  }
+
+  #listByServiceId(serviceId: string): Promise<readonly Instance[]> {
+    const idPrefix = toCatalogId(serviceId, '');
+    return this.#instances.find({ host: this.machine.host, idPrefix }, this.#caller);
+  }
+
+  #listByCheckId(checkId: string): Promise<readonly Instance[]> {
+    return this.#instances.find({ host: this.machine.host, checkId }, this.#caller);
+  }
+
+  /** Returns the instances that were registered with the client's token or certificate. */
+  #filterOwn(instances: readonly Instance[]): readonly Instance[] {
+    const identity = findAuthenticatedIdentity(this.#caller.principal.identities);
+    return instances.filter(
+      ({ extension }) => findAuthenticatedIdentity(extension!.owner!.identities) === identity,
+    );
+  }
+
+  /** Throws if another token or certificate has registered the service ID. */
+  async requireOwnServiceId(serviceId: string): Promise<void> {
+    const instances = await this.#listByServiceId(serviceId);
+    if (this.#filterOwn(instances).length === instances.length) return;
+    const text = `service ID "${serviceId}" was registered with another token: use that token, or remove the instance with \`rollcall deregister\``;
+    throw new RollcallError('DENIED', text);
+  }
+
+  /** Prefers the client's own instances, so that another token cannot make their IDs ambiguous. */
+  #select(matches: readonly Instance[], subject: string): Instance | undefined {
+    return selectOnly(this.#filterOwn(matches), subject) ?? selectOnly(matches, subject);
+  }
+
+  async findService(serviceId: string): Promise<Instance | undefined> {
+    return this.#select(await this.#listByServiceId(serviceId), `service ID "${serviceId}"`);
+  }
+
+  /** Returns the instance that has the check. */
+  async findCheck(checkId: string): Promise<Instance | undefined> {
+    return this.#select(await this.#listByCheckId(checkId), `check ID "${checkId}"`);
+  }
+
+  /** Registers a service. What it replaces is removed afterwards, so a refusal changes nothing. */
+  async register(
+    { serviceId, spec, protocolData }: ParsedService,
+    checks: readonly CheckSpec[],
+    replaceChecks: boolean,
+  ): Promise<void> {
+    const { address } = spec;
+    const [sameId, hostReason] = await Promise.all([
+      this.#listByServiceId(serviceId),
+      this.getMaintenance(),
+    ]);
+    const candidate = { serviceId, address };
+    const { previous, expired } = findReplaced(candidate, this.#filterOwn(sameId), this.machine);
+    const replaced = previous ? [previous, ...expired] : expired;
+    if (hostReason !== undefined)
+      requireOneMachine([...exclude(await this.list(), replaced), spec], this.machine);
+    const removals = await Promise.all(
+      checks.map((check) => this.#planCheckMove(address, check, [spec, ...replaced])),
+    );
+    const moved = previous && !isSameInstance(previous, spec) ? previous : undefined;
+    const allChecks = moved ? inheritChecks(moved, checks, replaceChecks) : checks;
+    await this.#instances.register(
+      // As in Consul, the last registration of a machine wins, even with another token.
+      { spec, protocolData, checks: allChecks, replaceChecks, takeover: true },
+      this.#caller,
+    );
+    const maintenance = moved?.maintenance?.find(({ scope }) => scope === 'instance');
+    if (maintenance) await this.#instances.setMaintenance(spec, maintenance.reason, this.#caller);
+    for (const instance of exclude(replaced, [spec])) await this.deregister(instance);
+    for (const remove of removals) await remove();
+  }
+
+  /**
+   * Returns a function that takes a check ID away from the instances that have it, apart from the
+   * `ignored` ones. One whose TTL has expired is deregistered, because it would otherwise pass.
+   */
+  async #planCheckMove(address: string, check: CheckSpec, ignored: readonly InstanceRef[]) {
+    const holders = exclude(this.#filterOwn(await this.#listByCheckId(check.id)), ignored);
+    const live = holders.filter((holder) => !hasExpired(holder));
+    const displaced = findDisplacedHolders({ address, check }, live, this.machine);
+    return async () => {
+      for (const holder of displaced) await this.removeCheck(holder, check.id);
+      for (const holder of holders.filter(hasExpired)) await this.deregister(holder);
+    };
+  }
+
+  deregister(instance: Instance): Promise<void> {
+    return this.#instances.deregister(instance, this.#caller).catch(ignoreMissing);
+  }
+
+  async putCheck(instance: Instance, check: CheckSpec): Promise<void> {
+    const removeOthers = await this.#planCheckMove(instance.address, check, [instance]);
+    await this.#instances.putCheck(instance, check, this.#caller);
+    await removeOthers();
+  }
+
+  removeCheck(instance: Instance, checkId: string): Promise<void> {
+    return this.#instances.removeCheck(instance, checkId, this.#caller).catch(ignoreMissing);
+  }
+
+  report({ service, id }: InstanceRef, checkId: string, result: CheckResult): Promise<void> {
+    return this.#instances.report({ service, id, checkId }, result, this.#caller);
+  }
+
+  /** Returns the reason if the machine is in maintenance mode. */
+  getMaintenance(): Promise<string | undefined> {
+    return this.#instances.getHostMaintenance(this.#caller);
+  }
+
+  /** Starts maintenance mode of the machine, or ends it if `reason` is undefined. */
+  async setMaintenance(reason: string | undefined): Promise<void> {
+    if (reason === undefined)
+      return this.#instances.setMaintenance(undefined, reason, this.#caller);
+    const [instances, earlierReason] = await Promise.all([this.list(), this.getMaintenance()]);
+    requireOneMachine(instances, this.machine);
+    // As in Consul, the first reason stays.
+    await this.#instances.setMaintenance(undefined, earlierReason ?? reason, this.#caller);
+  }
+
+  /** Like `setMaintenance`, for one instance. */
+  setServiceMaintenance(instance: Instance, reason: string | undefined): Promise<void> {
+    const earlier = instance.maintenance?.find(({ scope }) => scope === 'instance');
+    const effectiveReason = reason === undefined ? undefined : (earlier?.reason ?? reason);
+    return this.#instances.setMaintenance(instance, effectiveReason, this.#caller);
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Decides which machine a request to Consul's agent API comes from. Consul has an agent on each
+ * machine, so service IDs and check IDs are unique only there. A member sees just a source address,
+ * which several machines share behind a load balancer. Unless a trusted proxy names the machine,
+ * the registered addresses tell machines apart, and an ambiguous request is refused.
+ */
+import {
+  type IpRange,
+  isInRange,
+  parseHostPort,
+  parseIp,
+  unmapIpv4,
+} from '../../lib/net/address.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import type { CheckSpec } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import { toCatalogId } from './metadata.js';
+
+export interface Machine {
+  /** The owner of the machine's instances: its source address, or the name of a catalog node. */
+  readonly host: string;
+  /** The address at which other machines reach it. */
+  readonly address: string;
+  /** False if `host` is only the source of the connection, and so may be a load balancer. */
+  readonly isIdentified: boolean;
+}
+
+/** The parts of a new registration that decide what it replaces. */
+interface Candidate {
+  readonly serviceId: string;
+  readonly address: string;
+}
+
+/**
+ * Returns the client that trusted proxies forwarded a request for: the last address in
+ * X-Forwarded-For that is not such a proxy. The entries before it are the client's own claims.
+ */
+export function findForwardedClient(
+  source: string,
+  forwardedFor: string,
+  trustedProxies: readonly IpRange[],
+): string | undefined {
+  const isTrusted = (address: string) => {
+    const ip = parseIp(address);
+    return ip !== undefined && trustedProxies.some((range) => isInRange(ip, range));
+  };
+  if (forwardedFor === '' || !isTrusted(source)) return undefined;
+  const hops = forwardedFor.split(',').map((text) => {
+    const hop = text.trim();
+    return unmapIpv4(parseIp(hop) === undefined ? (parseHostPort(hop)?.host ?? hop) : hop);
+  });
+  const client = hops.findLast((hop) => !isTrusted(hop)) ?? hops[0]!;
+  if (parseIp(client) !== undefined) return client;
+  throw invalidArgument(`X-Forwarded-For must list IP addresses, not "${client}"`);
+}
+
+/** Returns whether a service with this address certainly runs on the machine. */
+function isOwnAddress(address: string, machine: Machine): boolean {
+  return machine.isIdentified || [machine.host, machine.address, 'localhost'].includes(address);
+}
+
+function isSameMachine(first: string, second: string, machine: Machine): boolean {
+  return first === second || isOwnAddress(first, machine) || isOwnAddress(second, machine);
+}
+
+/**
+ * Returns the catalog ID of a service. It depends only on the request, so that machines which
+ * register at the same time cannot overwrite each other.
+ */
+export function toInstanceId({ serviceId, address }: Candidate, machine: Machine): string {
+  const { host } = machine;
+  return toCatalogId(serviceId, isOwnAddress(address, machine) ? host : `${address}@${host}`);
+}
+
+function createAmbiguityError(subject: string, addresses: readonly string[]): RollcallError {
+  const distinct = [...new Set(addresses)];
+  const listed = distinct.slice(0, 3).join(', ') + (distinct.length > 3 ? ', ...' : '');
+  return new RollcallError(
+    'ID_IN_USE',
+    `${subject} is ambiguous, because requests from this source have registered several addresses (${listed}). ` +
+      'If they are machines behind a load balancer, have it send X-Forwarded-For and list it in --consul-trusted-proxies, or use unique IDs. ' +
+      'If they are one machine, name each service by a unique ID, and remove an old address with `rollcall deregister`',
+  );
+}
+
+type Addressed = Pick<Instance, 'address'>;
+
+const getAddresses = (services: readonly Addressed[]) => services.map(({ address }) => address);
+
+/** Returns the instance that a request names by an ID. Throws if there are several. */
+export function selectOnly(matches: readonly Instance[], subject: string): Instance | undefined {
+  if (matches.length > 1) throw createAmbiguityError(subject, getAddresses(matches));
+  return matches[0];
+}
+
+const getChecks = ({ extension }: Instance) => extension?.health.checks ?? [];
+
+/** Returns whether the heartbeats of the instance have stopped. */
+export function hasExpired(instance: Instance): boolean {
+  return getChecks(instance).some(({ kind, timedOut }) => kind === 'ttl' && timedOut === true);
+}
+
+export interface Replacement {
+  /** The earlier registration of the same machine, whose checks and maintenance mode continue. */
+  readonly previous: Instance | undefined;
+  /** Registrations with other addresses whose TTL has expired. They must not block their ID. */
+  readonly expired: readonly Instance[];
+}
+
+/**
+ * Decides what a registration replaces, given the source's instances with the same service ID. All
+ * others stay, because they may belong to other machines.
+ */
+export function findReplaced(
+  candidate: Candidate,
+  sameId: readonly Instance[],
+  machine: Machine,
+): Replacement {
+  const previous =
+    sameId.find(({ address }) => address === candidate.address) ??
+    selectOnly(
+      sameId.filter(({ address }) => isSameMachine(address, candidate.address, machine)),
+      `service ID "${candidate.serviceId}"`,
+    );
+  return { previous, expired: sameId.filter((other) => other !== previous && hasExpired(other)) };
+}
+
+/**
+ * Returns the instances that lose a check because the instance at `address` now uses its ID, as in
+ * Consul. `holders` are the source's other instances with that check ID. Throws if a heartbeat
+ * could no longer be attributed to one machine.
+ */
+export function findDisplacedHolders(
+  { address, check }: { readonly address: string; readonly check: CheckSpec },
+  holders: readonly Instance[],
+  machine: Machine,
+): readonly Instance[] {
+  const displaced = holders.filter((holder) => isSameMachine(holder.address, address, machine));
+  const isTtl = (holder: Instance) =>
+    getChecks(holder).some(({ id, kind }) => id === check.id && kind === 'ttl');
+  const rivals = holders.filter(
+    (holder) => !displaced.includes(holder) && (check.kind === 'ttl' || isTtl(holder)),
+  );
+  if (rivals.length > 0 || displaced.length > 1)
+    throw createAmbiguityError(`check ID "${check.id}"`, [...getAddresses(holders), address]);
+  return displaced;
+}
+
+/** Throws if node maintenance would cover addresses that may belong to several machines. */
+export function requireOneMachine(services: readonly Addressed[], machine: Machine): void {
+  const foreign = getAddresses(services).filter((address) => !isOwnAddress(address, machine));
+  if (new Set(foreign).size > 1) throw createAmbiguityError('node maintenance', foreign);
+}

@@ -1,0 +1,121 @@
+/**
+ * Tests how the Consul agent API tells machines apart. All requests come from one source address,
+ * as they do behind a load balancer.
+ */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { mentioning } from '../../support/errors.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+
+const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
+const [A, B, C] = ADDRESSES;
+const Check = { TTL: '30s', Status: 'passing' };
+const AMBIGUOUS = { status: 409, body: mentioning('--consul-trusted-proxies', A, B) };
+const OK = { status: 200 };
+
+async function start(trustedProxies?: string) {
+  const time = new FastForwardClock();
+  const consul = await ConsulHarness.start({
+    time,
+    settings: { 'trusted-proxies': trustedProxies },
+  });
+  onTestFinished(() => consul.stop());
+  const put = (path: string, client?: string, body?: object) =>
+    consul.put(`agent/${path}`, body, client === undefined ? {} : { 'x-forwarded-for': client });
+  const register = (fields: object, client?: string) =>
+    put('service/register', client, { Name: 'web', Port: 1, ...fields });
+  const list = async () => {
+    const { instances } = await consul.client.instances('web');
+    return instances.map(({ address, state }) => `${address} ${state}`).sort();
+  };
+  return { time, consul, put, register, list };
+}
+
+describe('with a trusted proxy', () => {
+  test('each machine has its own services, checks and maintenance mode', async () => {
+    const { put, register, list } = await start('127.0.0.1');
+    for (const client of ADDRESSES) await register({ Check }, client);
+    await put('check/fail/service:web', A);
+    expect(await list()).toEqual([`${A} DOWN`, `${B} UP`, `${C} UP`]);
+    await put('maintenance?enable=true', B);
+    await put('service/deregister/web', A);
+    expect(await list()).toEqual([`${B} DOWN`, `${C} UP`]);
+  });
+
+  test('a machine may change the address of a service, and maintain several addresses', async () => {
+    const { put, register, list } = await start('127.0.0.1');
+    for (const Address of [A, B]) await register({ Address, Check }, '10.9.9.9');
+    await register({ ID: 'other', Address: C }, '10.9.9.9');
+    expect(await put('maintenance?enable=true', '10.9.9.9')).toMatchObject(OK);
+    expect(await list()).toEqual([`${B} DOWN`, `${C} DOWN`]);
+  });
+
+  test('the machine is the last address in X-Forwarded-For that is not a trusted proxy', async () => {
+    const { register, list } = await start('127.0.0.1,192.168.0.0/16');
+    await register({}, `${A}, ${B}:4711, 192.168.0.1`);
+    expect(await list()).toEqual([`${B} UP`]);
+    expect(await register({}, 'node:db')).toMatchObject({ status: 400 });
+  });
+});
+
+describe('without a trusted proxy', () => {
+  test('X-Forwarded-For is ignored', async () => {
+    const { register, list } = await start('192.168.0.1');
+    await register({}, A);
+    expect(await list()).toEqual(['127.0.0.1 UP']);
+  });
+
+  test('concurrent registrations of one ID with three addresses are three instances, and a request by that ID is refused', async () => {
+    const { consul, put, register, list } = await start();
+    await Promise.all(ADDRESSES.map((Address) => register({ Address })));
+    for (const path of ['service/deregister/web', 'service/maintenance/web?enable=true'])
+      expect(await put(path)).toMatchObject(AMBIGUOUS);
+    expect(await consul.request('/v1/agent/service/web')).toMatchObject(AMBIGUOUS);
+    expect(await register({})).toMatchObject(AMBIGUOUS);
+    expect(await register({ Address: A, Tags: ['new'] })).toMatchObject(OK);
+    expect(await list()).toEqual([`${A} UP`, `${B} UP`, `${C} UP`]);
+  });
+
+  test('services with unique IDs and several addresses work, but node maintenance is refused', async () => {
+    const { put, register, list } = await start();
+    for (const Address of ADDRESSES) await register({ ID: Address, Address, Check });
+    expect(await put('maintenance?enable=true')).toMatchObject(AMBIGUOUS);
+    await put(`check/fail/service:${A}`);
+    await put(`service/deregister/${B}`);
+    expect(await list()).toEqual([`${A} DOWN`, `${C} UP`]);
+  });
+
+  test('a second address cannot register during node maintenance, which would take it down', async () => {
+    const { put, register, list } = await start();
+    await register({ ID: 'a', Address: A });
+    expect(await put('maintenance?enable=true')).toMatchObject(OK);
+    expect(await register({ ID: 'b', Address: B })).toMatchObject(AMBIGUOUS);
+    expect(await list()).toEqual([`${A} DOWN`]);
+  });
+
+  test.each(['a', 'b'])(
+    'a second address cannot share the ID of a TTL check until that TTL has expired (service ID %s)',
+    async (ID) => {
+      const { time, put, register, list } = await start();
+      const sharedCheck = { ...Check, CheckID: 'ttl' };
+      await register({ ID: 'a', Address: A, Check: sharedCheck });
+      const second = { ID, Address: B, Check: sharedCheck };
+      expect(await register(second)).toMatchObject(AMBIGUOUS);
+      expect(await list()).toEqual([`${A} UP`]);
+      await time.advance(32_000);
+      expect(await register(second)).toMatchObject(OK);
+      expect(await put('check/pass/ttl')).toMatchObject(OK);
+      expect(await list()).toEqual([`${B} UP`]);
+    },
+  );
+
+  test('a machine may change the address of a service from or to its source address', async () => {
+    const { put, register, list } = await start();
+    await register({ Check: { TTL: '30s' } });
+    await put('check/pass/service:web');
+    for (const Address of [A, '127.0.0.1']) {
+      expect(await register({ Address, Check: { TTL: '30s' } })).toMatchObject(OK);
+      expect(await list()).toEqual([`${Address} UP`]);
+    }
+  });
+});
