@@ -5,14 +5,13 @@
 
 import { decodeInstances } from '../catalog/instance-filter.js';
 import { validateBody } from '../codec/command.js';
-import { buildInstance } from '../codec/instance.js';
 import { encodeSettings, validateSettings } from '../codec/service-settings.js';
 import { toValidationError } from '../codec/validation-error.js';
 import type * as wire from '../gen/index.js';
 import { ANY_VERSION, type SetSettings } from '../model/command.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision } from '../model/id-types.js';
-import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../model/instance.js';
+import type { Instance, InstanceFilter, InstanceState } from '../model/instance.js';
 import type { CreationOrder } from '../model/node.js';
 import { validateName } from '../model/path.js';
 import type { ServiceSettings } from '../model/settings.js';
@@ -35,24 +34,25 @@ import {
   writeOperation,
 } from './operation.js';
 import {
+  type ParsedRegistration,
+  parseRegisterRequest,
+  parseReportCheckRequest,
   parseUpdateRequest,
   toDeregisterCommand,
-  toInstanceSpec,
-  toRegisterCommand,
+  toRegisteredInstance,
 } from './registration.js';
 import { toStatResponse } from './tree-operations.js';
 
 const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
   toRequest: (message, header, caller) => {
-    const spec = toInstanceSpec(message, caller);
-    if (spec instanceof RollcallError) return spec;
-    const { static: isStatic, takeover } = message;
-    const request = toWriteRequest(toRegisterCommand(spec, { isStatic, takeover }), header);
-    return request instanceof RollcallError ? request : { ...request, responseContext: spec };
+    const parsed = parseRegisterRequest(message, caller);
+    if (parsed instanceof RollcallError) return parsed;
+    const request = toWriteRequest(parsed.body, header);
+    return request instanceof RollcallError ? request : { ...request, responseContext: parsed };
   },
-  toResponse: (delivery, spec: InstanceSpec) => {
+  toResponse: (delivery, { spec, body }: ParsedRegistration) => {
     const registerOutcome = expectOutcome(delivery, 'registered');
-    const instance = toInstanceMessage(buildInstance(spec, registerOutcome));
+    const instance = toInstanceMessage(toRegisteredInstance(spec, body, registerOutcome));
     return { instance, revision: delivery.revision, tookOver: registerOutcome.tookOver };
   },
 };
@@ -68,6 +68,9 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
     return { ...toStatResponse(delivery), drainWaitMs: getDrainWaitMs(registration, readers) };
   },
 };
+
+const reportCheck: Operation<wire.ReportCheckRequest, never>['toRequest'] = (message, header) =>
+  toWriteRequest(parseReportCheckRequest(message), header);
 
 /**
  * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
@@ -89,14 +92,18 @@ export function withMissingCount<C extends { readonly up: number }>(counts: C, e
 }
 
 /** The registration operations that are available only within a session. */
-export const SESSION_REGISTRATION_OPERATIONS = { register, updateInstance };
+export const SESSION_REGISTRATION_OPERATIONS = {
+  register,
+  updateInstance,
+  reportCheck: { toRequest: reportCheck },
+};
 
 const STATIC_ONLY_MESSAGE =
   'this call registers only static instances: for others use RegisterStream or a session stream';
 
 export const CATALOG_OPERATIONS: OperationsOf<
   wire.Services['Catalog'],
-  'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
+  'Subscribe' | 'RegisterStream' | 'SetState' | 'ReportCheck' | 'RegisterTtl' | 'DeregisterTtl'
 > = {
   /** The unary Register RPC. It has no session, so it accepts only static instances. */
   Register: {
@@ -109,10 +116,9 @@ export const CATALOG_OPERATIONS: OperationsOf<
   PreviewRegister: readOperation(
     'registration',
     (message, caller) => {
-      const spec = toInstanceSpec(message, caller);
-      if (spec instanceof RollcallError) return spec;
-      const { static: isStatic, takeover } = message;
-      const body = toRegisterCommand(spec, { isStatic, takeover });
+      const parsed = parseRegisterRequest(message, caller);
+      if (parsed instanceof RollcallError) return parsed;
+      const { body } = parsed;
       return validateBody(body) ?? { type: 'previewRegister', body, time: caller.registeredAt };
     },
     ({ preview }) => {

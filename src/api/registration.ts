@@ -9,14 +9,19 @@ import {
   generateCandidateIds,
   validateSpec,
 } from '../catalog/registration-spec.js';
+import { parseCheck, parseChecks } from '../catalog/reported-checks.js';
 import { validateRegistrationTags } from '../catalog/reserved-tags.js';
-import { encodeInstance } from '../codec/instance.js';
+import { buildInstance, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { extractHost, isLoopback } from '../lib/net/address.js';
 import type { Deregister, Register, UpdateInstance } from '../model/command.js';
+import type { RegisteredOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
+import { applyExtensionSpec } from '../model/extension-changes.js';
+import type { CheckReport } from '../model/health-check.js';
+import type { PutCheck } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
-import type { InstanceSpec, RegistrationFields } from '../model/instance.js';
+import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
 import { fromStateEnum } from '../rpc/proto-conversions.js';
 import type { Service } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
@@ -59,13 +64,49 @@ export function toInstanceSpec(
   return validationError === undefined ? spec : invalidArgument(validationError);
 }
 
+interface RegisterOptions {
+  readonly isStatic: boolean;
+  readonly takeover: boolean;
+  readonly checks?: readonly CheckReport[];
+}
+
+export interface ParsedRegistration {
+  readonly spec: InstanceSpec;
+  readonly body: Register;
+}
+
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover }: { readonly isStatic: boolean; readonly takeover: boolean },
+  { isStatic, takeover, checks = [] }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
-  return { kind: 'register', service, id, address, port, data, isStatic, takeover };
+  const body = { kind: 'register', service, id, address, port, data, isStatic, takeover } as const;
+  return checks.length === 0 ? body : { ...body, extension: { checks } };
+}
+
+/** Returns the instance that a register command has created. */
+export function toRegisteredInstance(
+  spec: InstanceSpec,
+  { extension }: Pick<Register, 'extension'>,
+  outcome: RegisteredOutcome,
+): Instance {
+  if (extension === undefined) return buildInstance(spec, outcome);
+  const stamp = { revision: outcome.stat.modifyRevision, time: outcome.stat.modifyTime };
+  const applied = applyExtensionSpec(undefined, extension, stamp);
+  return buildInstance(spec, { ...outcome, extension: applied });
+}
+
+export function parseRegisterRequest(
+  message: wire.RegisterRequest,
+  caller: CallerInfo,
+): ParsedRegistration | RollcallError {
+  const spec = toInstanceSpec(message, caller);
+  if (spec instanceof RollcallError) return spec;
+  const checks = parseChecks(message.checks);
+  if (checks instanceof RollcallError) return checks;
+  const { static: isStatic, takeover } = message;
+  return { spec, body: toRegisterCommand(spec, { isStatic, takeover, checks }) };
 }
 
 export function parseUpdateRequest(
@@ -73,6 +114,8 @@ export function parseUpdateRequest(
   caller: CallerInfo,
 ): UpdateInstance | RollcallError {
   if (message.instance === undefined) return invalidArgument('instance must be set');
+  if (message.instance.checks.length > 0)
+    return invalidArgument('an update cannot change checks: use report_check for each');
   const spec = toInstanceSpec(message.instance, caller);
   if (spec instanceof RollcallError) return spec;
   return toUpdateCommand(spec, asRevision(message.incarnation));
@@ -81,6 +124,23 @@ export function parseUpdateRequest(
 export function toUpdateCommand(spec: InstanceSpec, incarnation: Revision): UpdateInstance {
   const { service, id } = spec;
   return { kind: 'updateInstance', service, id, data: encodeInstance(spec), incarnation };
+}
+
+export function parseReportCheckRequest(
+  message: wire.ReportCheckRequest,
+): PutCheck | RollcallError {
+  if (message.check === undefined) return invalidArgument('check must be set');
+  const check = parseCheck(message.check);
+  if (check instanceof RollcallError) return check;
+  return toPutCheckCommand(message, check, asRevision(message.incarnation));
+}
+
+export function toPutCheckCommand(
+  { service, id }: Pick<InstanceSpec, 'service' | 'id'>,
+  check: CheckReport,
+  incarnation: Revision,
+): PutCheck {
+  return { kind: 'putCheck', service, id, incarnation, check };
 }
 
 export function toDeregisterCommand(message: wire.DeregisterRequest): Deregister {

@@ -7,7 +7,8 @@
 
 import { createHash } from 'node:crypto';
 import { generateCandidateIds, nextCandidateId } from '../catalog/registration-spec.js';
-import { buildInstance, decodeInstance, instancePath } from '../codec/instance.js';
+import { type CheckInput, parseChecks, ReportedChecks } from '../catalog/reported-checks.js';
+import { decodeInstance, instancePath } from '../codec/instance.js';
 import { DELIBERATE_REMOVAL_MESSAGES } from '../codec/leave-reason.js';
 import type * as wire from '../gen/index.js';
 import { RegistrationStatus } from '../gen/index.js';
@@ -16,7 +17,8 @@ import type { Cancel, Time } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import type { TreeEvent } from '../model/event.js';
-import type { Revision } from '../model/id-types.js';
+import type { CheckReport } from '../model/health-check.js';
+import { NO_INDEX, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import {
   REQUEST_TIMEOUT_MS_MAX,
@@ -33,7 +35,9 @@ import { expectOutcome, getRejection, type SuccessDelivery, toWriteRequest } fro
 import {
   resolveClientAddress,
   toInstanceSpec,
+  toPutCheckCommand,
   toRegisterCommand,
+  toRegisteredInstance,
   toUpdateCommand,
 } from './registration.js';
 import type { SharedTicker } from './shared-ticker.js';
@@ -62,6 +66,8 @@ type CloseReason = 'left' | 'peerClosed' | 'local';
 interface RegistrationConfig {
   /** The client's latest instance spec, shared by all registration attempts. */
   readonly desired: { spec: InstanceSpec };
+  /** The client's latest check results, shared by all registration attempts. */
+  readonly checks: ReportedChecks;
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
   readonly takeover: boolean;
@@ -99,8 +105,11 @@ export class StreamRegistrations {
     const defaultAddress = resolveClientAddress(address, service);
     const spec = toInstanceSpec(message, { address: defaultAddress, registeredAt: deps.wallMs() });
     if (spec instanceof RollcallError) return spec;
+    const checks = parseChecks(message.checks);
+    if (checks instanceof RollcallError) return checks;
     const config = {
       desired: { spec },
+      checks: new ReportedChecks(checks),
       ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
       principal,
       label: message.label || address,
@@ -125,10 +134,29 @@ export class StreamRegistrations {
   ) {
     const state = fromStateEnum(stateValue);
     if (state === undefined) return onUpdated(invalidArgument(`unknown state ${stateValue}`));
+    const registration = this.#find(principal, { service, id });
+    if (registration instanceof RollcallError) return onUpdated(registration);
+    registration.update({ state }, onUpdated);
+  }
+
+  /** Reports a check of an instance that the same principal has registered through this member. */
+  reportCheck(message: wire.ReportCheckRequest, principal: Principal, onUpdated: UpdateCallback) {
+    if (message.check === undefined) return onUpdated(invalidArgument('check must be set'));
+    if (message.incarnation !== 0)
+      return onUpdated(invalidArgument('incarnation is only for session streams: leave it unset'));
+    const registration = this.#find(principal, message);
+    if (registration instanceof RollcallError) return onUpdated(registration);
+    registration.reportCheck(message.check, onUpdated);
+  }
+
+  #find(
+    principal: Principal,
+    { service, id }: Pick<InstanceSpec, 'service' | 'id'>,
+  ): StreamRegistration | RollcallError {
     const registration = this.#byKey.get(registrationKey(principal, { service, id }));
-    if (registration !== undefined) return registration.update({ state }, onUpdated);
+    if (registration !== undefined) return registration;
     const text = `this member has no stream registration of ${service}/${id} for this client: use the same channel as for RegisterStream`;
-    onUpdated(new RollcallError('NO_NODE', text));
+    return new RollcallError('NO_NODE', text);
   }
 }
 
@@ -198,6 +226,13 @@ export class StreamRegistration {
     const { desired } = this.#config;
     desired.spec = { ...desired.spec, ...fields };
     this.#attempt.submitUpdate(onUpdated);
+  }
+
+  /** Reports a check. Its result is retained for the whole registration, like an update. */
+  reportCheck(input: CheckInput, onUpdated: UpdateCallback): void {
+    const check = this.#config.checks.record(input);
+    if (check instanceof RollcallError) onUpdated(check);
+    else this.#attempt.submitCheck(check, onUpdated);
   }
 
   close(reason: CloseReason): void {
@@ -299,6 +334,10 @@ class RegistrationAttempt implements CallSink {
   #incarnation: Revision | undefined;
   /** The spec that was last submitted to the catalog. */
   #submittedSpec: InstanceSpec | undefined;
+  /** The check results that the register request carried. */
+  #submittedChecks: readonly CheckReport[] = [];
+  /** The revision of the latest acknowledged write. */
+  #revision = NO_INDEX;
   /** Number of candidate IDs that are left to try. */
   #remainingIds: number;
   readonly #pendingUpdates = new Map<number, UpdateCallback>();
@@ -344,9 +383,26 @@ class RegistrationAttempt implements CallSink {
       return onUpdated(createUpdateDeferredError());
     const { spec } = this.#config.desired;
     this.#submittedSpec = spec;
+    this.#submit(toUpdateCommand(spec, this.#incarnation), onUpdated);
+  }
+
+  /** Submits a check result, unless the catalog has it already. */
+  submitCheck(check: CheckReport, onUpdated: UpdateCallback): void {
+    if (this.#isClosed || this.#incarnation === undefined)
+      return onUpdated(createUpdateDeferredError());
+    const { desired, checks } = this.#config;
+    if (!checks.unwritten.includes(check)) return onUpdated(this.#revision);
+    this.#submit(toPutCheckCommand(desired.spec, check, this.#incarnation), (result) => {
+      if (typeof result === 'number') checks.markWritten([check]);
+      else if (!result.retryable && result.outcome === 'not-applied') checks.revert(check);
+      onUpdated(result);
+    });
+  }
+
+  #submit(body: CommandBody, onUpdated: UpdateCallback): void {
     const id = this.#nextId++;
     this.#pendingUpdates.set(id, onUpdated);
-    this.#write(id, toUpdateCommand(spec, this.#incarnation));
+    this.#write(id, body);
   }
 
   deliver(batch: readonly Delivery[]): void {
@@ -391,12 +447,18 @@ class RegistrationAttempt implements CallSink {
     if (delivery.id !== REGISTER_ID) return;
     const registerOutcome = expectOutcome(delivery, 'registered');
     this.#incarnation = registerOutcome.stat.incarnation;
+    this.#revision = revision;
     const submittedSpec = this.#submittedSpec!;
-    this.#events.registered(buildInstance(submittedSpec, registerOutcome), revision);
+    const { checks } = this.#config;
+    checks.markWritten(this.#submittedChecks);
+    const extension = { checks: this.#submittedChecks };
+    const instance = toRegisteredInstance(submittedSpec, { extension }, registerOutcome);
+    this.#events.registered(instance, revision);
     const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
     const path = instancePath(submittedSpec.service, submittedSpec.id);
     this.#submitLater(() => ({ type: 'watch', ...watch, path, start: revision }));
     if (this.#config.desired.spec !== submittedSpec) this.submitUpdate(() => undefined);
+    for (const check of checks.unwritten) this.submitCheck(check, () => undefined);
   }
 
   #onSessionOpened(lastSeq: number): void {
@@ -412,7 +474,12 @@ class RegistrationAttempt implements CallSink {
   #register(): void {
     const { desired, takeover } = this.#config;
     this.#submittedSpec = desired.spec;
-    this.#write(REGISTER_ID, toRegisterCommand(desired.spec, { isStatic: false, takeover }));
+    const checks = this.#config.checks.all;
+    this.#submittedChecks = checks;
+    this.#write(
+      REGISTER_ID,
+      toRegisterCommand(desired.spec, { isStatic: false, takeover, checks }),
+    );
   }
 
   /**
@@ -434,6 +501,7 @@ class RegistrationAttempt implements CallSink {
   #onUpdateResult(delivery: SuccessDelivery, onUpdated: UpdateCallback): void {
     this.#pendingUpdates.delete(delivery.id);
     const error = getRejection(delivery)?.error;
+    if (error === undefined) this.#revision = delivery.revision;
     onUpdated(error ?? delivery.revision);
     if (error?.retryable === true) this.#onLost();
   }

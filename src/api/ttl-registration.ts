@@ -7,6 +7,7 @@
  */
 
 import { findAuthenticatedIdentity } from '../admission/fair-share.js';
+import { parseChecks } from '../catalog/reported-checks.js';
 import { validateBody } from '../codec/command.js';
 import { buildInstance, decodeInstance, decodeSpec, encodeInstance } from '../codec/instance.js';
 import { isSameExtensionSpec } from '../codec/instance-extension.js';
@@ -306,7 +307,9 @@ export class TtlRegistrations {
       allowedReservedTag,
     });
     if (instanceSpec instanceof RollcallError) throw instanceSpec;
-    const spec = { ...instanceSpec, ...extension };
+    const checks = parseChecks(message.checks);
+    if (checks instanceof RollcallError) throw checks;
+    const spec = { ...instanceSpec, checks, ...extension };
     const { takeover } = message;
     const secretHash = deriveSessionName(this.#toOwner(caller.principal, spec), caller.checks);
     const ttlMs = message.ttlMs || SESSION_TIMEOUT_MS_DEFAULT;

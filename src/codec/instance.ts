@@ -14,6 +14,7 @@ import type {
   RegistrationFields,
 } from '../model/instance.js';
 import { FIELD_DEFAULTS, INSTANCE_STATES, TLS_PROTOCOLS } from '../model/instance.js';
+import { isClientExtension } from '../model/instance-extension.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, toClientName, toClientPath } from '../model/namespace.js';
 import type { TreeNode } from '../model/node.js';
@@ -210,7 +211,7 @@ export function buildInstance(
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
   if (health?.maintenance.length) instance.maintenance = health.maintenance;
-  if (extension) instance.extension = extension;
+  if (extension && !isClientExtension(extension)) instance.extension = extension;
   return instance;
 }
 

@@ -1,6 +1,6 @@
 /** Generated from proto/rollcall/v1/catalog.proto by scripts/proto.mjs: do not edit. */
 import type { Method } from '../rpc/message-types.js';
-import type { Override, Stale } from './tree.js';
+import type { HealthCheck, Maintenance, Override, Stale } from './tree.js';
 
 /** Registers, lists and watches service instances. */
 export type Catalog = {
@@ -89,6 +89,12 @@ export type Catalog = {
    */
   readonly SetState: Method<SetStateRequest, SetStateResponse>;
   /**
+   * Reports the result of one health check of an instance that the caller registered with
+   * RegisterStream. Like SetState, it must use the same channel. An unknown check ID adds a check.
+   * A result that does not change the check's status causes no write.
+   */
+  readonly ReportCheck: Method<ReportCheckRequest, ReportCheckResponse>;
+  /**
    * Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
    * jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
    * no write. The instance is deregistered if it is not renewed within `ttl_ms`.
@@ -156,6 +162,22 @@ export interface Instance {
    * Route to a suspect by its state and effective weight, but do not count it as healthy.
    */
   readonly suspect: boolean;
+  /** The instance's health checks. `state` already reflects them: a critical check makes it DOWN. */
+  readonly checks: readonly HealthCheck[];
+  /** Not empty while the instance is in maintenance mode, which makes it DOWN. */
+  readonly maintenance: readonly Maintenance[];
+}
+
+/** The result of a health check that an instance's owner runs itself. */
+export interface CheckReport {
+  /** Unique among the checks of one instance, at most 512 bytes. */
+  readonly id: string;
+  /** One of ttl, http, tcp, grpc or custom. Default: custom. */
+  readonly kind: string;
+  /** One of passing, warning or critical. */
+  readonly status: string;
+  /** Describes the result, in at most 4096 bytes. Every reader of the service can see it. */
+  readonly output: string;
 }
 
 /** Per-service settings that are distributed to all clients of the service. */
@@ -513,6 +535,8 @@ export interface RegisterRequest {
    * is retried.
    */
   readonly registeredAt: number;
+  /** The instance's own health checks with their current results, at most 16. */
+  readonly checks: readonly CheckReport[];
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }
@@ -537,6 +561,7 @@ export interface PreviewRegisterResponse {
 
 /** Replaces the registered properties of an instance. */
 export interface UpdateInstanceRequest {
+  /** The new properties. `checks` must be empty, because an update leaves the checks unchanged. */
   readonly instance: RegisterRequest | undefined;
   /**
    * Incarnation of the registration to update. If it does not match the current one, the request
@@ -639,6 +664,8 @@ export interface RegisterStreamRequest {
   readonly graceMs: number | undefined;
   /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
+  /** The instance's own health checks with their current results, at most 16. */
+  readonly checks: readonly CheckReport[];
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -681,6 +708,22 @@ export interface SetStateResponse {
   readonly drainWaitMs: number;
 }
 
+export interface ReportCheckRequest {
+  readonly service: string;
+  /** Instance ID, as returned by the registration. */
+  readonly id: string;
+  readonly check: CheckReport | undefined;
+  /**
+   * On a session stream: the incarnation of the registration. If it does not match the current one,
+   * the request fails with REPLACED. Leave it unset in Catalog.ReportCheck.
+   */
+  readonly incarnation: number;
+}
+
+export interface ReportCheckResponse {
+  readonly revision: number;
+}
+
 export interface RegisterTtlRequest {
   readonly service: string;
   /** Instance ID. Default: <address>-<port>. */
@@ -702,6 +745,11 @@ export interface RegisterTtlRequest {
   readonly ttlMs: number;
   /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
+  /**
+   * The instance's own health checks with their current results, at most 16. Each renewal carries
+   * all of them, and causes a write only if a status changed or a check was added or removed.
+   */
+  readonly checks: readonly CheckReport[];
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }

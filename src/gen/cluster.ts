@@ -357,6 +357,28 @@ export interface BulkChangeEvent {
   readonly partial: boolean;
 }
 
+/**
+ * A change of one health check or of an instance's maintenance mode. Changes in quick succession
+ * are merged, and the time of the ClusterEvent is that of the latest one.
+ */
+export interface HealthChangeEvent {
+  /** Time of the first merged change, in Unix milliseconds. */
+  readonly firstTime: number;
+  /** Revision of the latest change. */
+  readonly revision: number;
+  /** Number of merged changes. */
+  readonly count: number;
+  readonly service: string;
+  /** Instance ID. Empty if the event sums the changes of a service that already has several events. */
+  readonly id: string;
+  /** Check ID. Empty for maintenance mode, and if `id` is empty. */
+  readonly check: string;
+  /** The latest status: passing, warning or critical. Maintenance mode is critical while it lasts. */
+  readonly status: string;
+  /** The start of the latest output that was not passing, or of the reason for the maintenance. */
+  readonly output: string;
+}
+
 /** A leader change observed by the responding member, including its own election. */
 export interface LeaderEvent {
   readonly term: number;
@@ -381,8 +403,9 @@ export interface ClusterEvent {
   readonly bulkChange: BulkChangeEvent | undefined;
   readonly leader: LeaderEvent | undefined;
   readonly log: LogEvent | undefined;
+  readonly health: HealthChangeEvent | undefined;
   /** Name of the oneof field that is set. */
-  readonly kind?: 'bulkChange' | 'leader' | 'log';
+  readonly kind?: 'bulkChange' | 'leader' | 'log' | 'health';
 }
 
 export interface EventsResponse {

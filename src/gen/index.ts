@@ -37,6 +37,7 @@ export interface Messages {
   CallsRow: calls.CallsRow;
   ChangeMemberRequest: cluster.ChangeMemberRequest;
   ChangeMemberResponse: cluster.ChangeMemberResponse;
+  CheckReport: catalog.CheckReport;
   CloseSessionRequest: sessions.CloseSessionRequest;
   ClusterEvent: cluster.ClusterEvent;
   CommonAttribute: cluster.CommonAttribute;
@@ -78,6 +79,8 @@ export interface Messages {
   GetSessionRequest: sessions.GetSessionRequest;
   GetSessionResponse: sessions.GetSessionResponse;
   Guard: tree.Guard;
+  HealthChangeEvent: cluster.HealthChangeEvent;
+  HealthCheck: tree.HealthCheck;
   HistoryRequest: tree.HistoryRequest;
   HistoryResponse: tree.HistoryResponse;
   Instance: catalog.Instance;
@@ -85,6 +88,7 @@ export interface Messages {
   InstanceChange: catalog.InstanceChange;
   InstanceChanges: catalog.InstanceChanges;
   InstanceFilter: catalog.InstanceFilter;
+  InstanceHealth: tree.InstanceHealth;
   InstanceSnapshot: catalog.InstanceSnapshot;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;
@@ -97,6 +101,7 @@ export interface Messages {
   ListSessionsRequest: sessions.ListSessionsRequest;
   ListSessionsResponse: sessions.ListSessionsResponse;
   LogEvent: cluster.LogEvent;
+  Maintenance: tree.Maintenance;
   MemberAddresses: sessions.MemberAddresses;
   MemberInfo: cluster.MemberInfo;
   MembersRequest: cluster.MembersRequest;
@@ -135,6 +140,8 @@ export interface Messages {
   RemoveRuleRequest: access.RemoveRuleRequest;
   RemoveRuleResponse: access.RemoveRuleResponse;
   Replacement: tree.Replacement;
+  ReportCheckRequest: catalog.ReportCheckRequest;
+  ReportCheckResponse: catalog.ReportCheckResponse;
   RevokeSessionRequest: sessions.RevokeSessionRequest;
   RevokeSessionResponse: sessions.RevokeSessionResponse;
   RulesRequest: access.RulesRequest;

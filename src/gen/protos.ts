@@ -304,6 +304,7 @@ service Catalog {
   rpc Departures(DeparturesRequest) returns (DeparturesResponse);
   rpc RegisterStream(RegisterStreamRequest) returns (stream RegisterStreamResponse);
   rpc SetState(SetStateRequest) returns (SetStateResponse);
+  rpc ReportCheck(ReportCheckRequest) returns (ReportCheckResponse);
   rpc RegisterTtl(RegisterTtlRequest) returns (RegisterTtlResponse);
   rpc DeregisterTtl(DeregisterTtlRequest) returns (DeregisterTtlResponse);
 }
@@ -336,6 +337,14 @@ message Instance {
   uint64 registered_at = 19;
   Override override = 20;
   bool suspect = 21;
+  repeated HealthCheck checks = 22;
+  repeated Maintenance maintenance = 23;
+}
+message CheckReport {
+  string id = 1;
+  string kind = 2;
+  string status = 3;
+  string output = 4;
 }
 message ServiceSettings {
   string policy = 1;
@@ -540,6 +549,7 @@ message RegisterRequest {
   uint64 session = 14;
   bytes secret = 15;
   uint64 registered_at = 16;
+  repeated CheckReport checks = 17;
 }
 message RegisterResponse {
   Instance instance = 1;
@@ -614,6 +624,7 @@ message RegisterStreamRequest {
     uint32 grace_ms = 14;
   }
   string label = 15;
+  repeated CheckReport checks = 16;
 }
 enum RegistrationStatus {
   REGISTRATION_STATUS_UNSPECIFIED = 0;
@@ -636,6 +647,15 @@ message SetStateResponse {
   uint64 revision = 1;
   uint32 drain_wait_ms = 2;
 }
+message ReportCheckRequest {
+  string service = 1;
+  string id = 2;
+  CheckReport check = 3;
+  uint64 incarnation = 4;
+}
+message ReportCheckResponse {
+  uint64 revision = 1;
+}
 message RegisterTtlRequest {
   string service = 1;
   string id = 2;
@@ -653,6 +673,7 @@ message RegisterTtlRequest {
   bool takeover = 12;
   uint32 ttl_ms = 13;
   string label = 14;
+  repeated CheckReport checks = 15;
 }
 message RegisterTtlResponse {
   Instance instance = 1;
@@ -825,6 +846,16 @@ message BulkChangeEvent {
   repeated CommonAttribute common_attributes = 7;
   bool partial = 8;
 }
+message HealthChangeEvent {
+  uint64 first_time = 1;
+  uint64 revision = 2;
+  uint32 count = 3;
+  string service = 4;
+  string id = 5;
+  string check = 6;
+  string status = 7;
+  string output = 8;
+}
 message LeaderEvent {
   uint64 term = 1;
   string leader = 2;
@@ -841,6 +872,7 @@ message ClusterEvent {
     BulkChangeEvent bulk_change = 2;
     LeaderEvent leader = 3;
     LogEvent log = 4;
+    HealthChangeEvent health = 5;
   }
 }
 message EventsResponse {
@@ -1088,6 +1120,7 @@ message StreamOperation {
     GetAclRequest get_acl = 27;
     SetAclRequest set_acl = 28;
     HistoryRequest history = 29;
+    ReportCheckRequest report_check = 30;
   }
   InstanceFilter watch_filter = 4;
 }
@@ -1408,12 +1441,14 @@ enum EventType {
   EVENT_TYPE_CHANGED = 1;
   EVENT_TYPE_DELETED = 2;
   EVENT_TYPE_OVERRIDDEN = 3;
+  EVENT_TYPE_HEALTH_CHANGED = 4;
 }
 message Event {
   EventType type = 1;
   Node node = 2;
   string cause = 3;
   Override override = 4;
+  InstanceHealth health = 5;
 }
 message Override {
   string action = 1;
@@ -1421,6 +1456,23 @@ message Override {
   string reason = 3;
   uint64 until = 4;
   uint64 revision = 5;
+}
+message HealthCheck {
+  string id = 1;
+  string kind = 2;
+  string status = 3;
+  string output = 4;
+  uint64 since = 5;
+  bool timed_out = 6;
+}
+message Maintenance {
+  string scope = 1;
+  string reason = 2;
+}
+message InstanceHealth {
+  repeated HealthCheck checks = 1;
+  repeated Maintenance maintenance = 2;
+  uint64 revision = 3;
 }
 message WatchResponse {
   oneof kind {
@@ -1443,6 +1495,7 @@ message Snapshot {
 message SnapshotNode {
   Node node = 1;
   Override override = 2;
+  InstanceHealth health = 3;
 }
 message Events {
   uint64 revision = 1;

@@ -8,6 +8,7 @@ import type {
   InstancesResponse,
   RegisterRequest,
   RegisterResponse,
+  ReportCheckRequest,
   ServicesRequest,
   ServicesResponse,
   UpdateInstanceRequest,
@@ -209,6 +210,8 @@ export interface StreamOperation {
   readonly getAcl: GetAclRequest | undefined;
   readonly setAcl: SetAclRequest | undefined;
   readonly history: HistoryRequest | undefined;
+  /** Reports a health check of an instance that this session registered. The result is `done`. */
+  readonly reportCheck: ReportCheckRequest | undefined;
   /**
    * For a watch: omits service instances that do not match the filter. A changed instance may be
    * reported anyway, because it may have matched before, so the client must filter too.
@@ -235,7 +238,8 @@ export interface StreamOperation {
     | 'skip'
     | 'getAcl'
     | 'setAcl'
-    | 'history';
+    | 'history'
+    | 'reportCheck';
 }
 
 export interface StreamResponse {

@@ -32,6 +32,7 @@ export const EVENT_TYPE = 8;
 export const EVENT_NODE = 18;
 export const EVENT_CAUSE = 26;
 export const EVENT_OVERRIDE = 34;
+export const EVENT_HEALTH = 42;
 export const OVERRIDE_ACTION = 10;
 export const OVERRIDE_ACTOR = 18;
 export const OVERRIDE_REASON = 26;

@@ -429,6 +429,8 @@ export const EventType = {
   EVENT_TYPE_CHANGED: 1,
   EVENT_TYPE_DELETED: 2,
   EVENT_TYPE_OVERRIDDEN: 3,
+  /** An instance's health checks or maintenance mode changed, and its node did not. */
+  EVENT_TYPE_HEALTH_CHANGED: 4,
 } as const;
 
 export interface Event {
@@ -444,6 +446,8 @@ export interface Event {
    */
   readonly cause: string;
   readonly override: Override | undefined;
+  /** Instances only: the health after the change, or the last health if the node was deleted. */
+  readonly health: InstanceHealth | undefined;
 }
 
 /** An operator override, which drains or blocks an instance regardless of what the instance reports. */
@@ -455,6 +459,46 @@ export interface Override {
   /** Expiry time of the override in Unix milliseconds. If 0, it applies until it is deleted. */
   readonly until: number;
   /** Revision at which the override was set. */
+  readonly revision: number;
+}
+
+/** A named health check of an instance, with its current result. */
+export interface HealthCheck {
+  /** Unique among the checks of one instance. */
+  readonly id: string;
+  /** How the check gets its results: ttl, http, tcp, grpc or custom. */
+  readonly kind: string;
+  /**
+   * One of passing, warning or critical. A critical check makes an instance in state UP DOWN. An
+   * instance with a warning still receives traffic.
+   */
+  readonly status: string;
+  /**
+   * Describes the result that last changed the status, such as "503: database unreachable". The
+   * text is untrusted: escape it before displaying it.
+   */
+  readonly output: string;
+  /** Time at which the status last changed, in Unix milliseconds by the leader's clock. */
+  readonly since: number;
+  /** True if the check is critical because there was no response or no heartbeat at all. */
+  readonly timedOut: boolean;
+}
+
+/**
+ * Maintenance mode, which an instance's owner sets. The instance is DOWN meanwhile, and its checks
+ * keep their own statuses.
+ */
+export interface Maintenance {
+  /** "instance" covers one instance, and "host" covers all instances that a host registers. */
+  readonly scope: string;
+  readonly reason: string;
+}
+
+/** The health of an instance. It is stored beside the instance's node, not in the node's data. */
+export interface InstanceHealth {
+  readonly checks: readonly HealthCheck[];
+  readonly maintenance: readonly Maintenance[];
+  /** Revision of the latest change to the checks or the maintenance mode. */
   readonly revision: number;
 }
 
@@ -498,6 +542,7 @@ export interface Snapshot {
 export interface SnapshotNode {
   readonly node: Node | undefined;
   readonly override: Override | undefined;
+  readonly health: InstanceHealth | undefined;
 }
 
 export interface Events {

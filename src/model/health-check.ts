@@ -119,3 +119,18 @@ export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): Che
   if (checks.some(({ status }) => status === 'critical')) return 'critical';
   return checks.some(({ status }) => status === 'warning') ? 'warning' : 'passing';
 }
+
+/** Upper bound on the encoded size of a check or a maintenance entry, excluding its free text. */
+const ENTRY_OVERHEAD_BYTES = 96;
+const UTF8_BYTES_PER_CHAR_MAX = 3;
+
+/** Returns an upper bound on the bytes that the health adds to a message. */
+export function estimateHealthBytes(health: InstanceHealth | undefined): number {
+  if (health === undefined) return 0;
+  const { checks, maintenance } = health;
+  let characters = 0;
+  for (const { id, output } of checks) characters += id.length + output.length;
+  for (const { reason } of maintenance) characters += reason.length;
+  const entries = checks.length + maintenance.length;
+  return ENTRY_OVERHEAD_BYTES * entries + UTF8_BYTES_PER_CHAR_MAX * characters;
+}

@@ -61,3 +61,15 @@ export interface ManagedFilter {
   readonly idPrefix?: string;
   readonly checkId?: string;
 }
+
+const NO_DEFINITIONS: InstanceExtension['definitions'] = new Map();
+
+/** Returns whether the extension comes from `toClientExtension`, and so has only the health. */
+export function isClientExtension({ definitions }: InstanceExtension): boolean {
+  return definitions === NO_DEFINITIONS;
+}
+
+/** Returns the extension as a client holds it, with nothing but the health. */
+export function toClientExtension(health: InstanceHealth): InstanceExtension {
+  return { health, definitions: NO_DEFINITIONS };
+}

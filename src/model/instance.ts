@@ -134,6 +134,13 @@ export interface Instance extends InstanceSpec {
   readonly restored?: true;
 }
 
+/** Returns the instance without its extension, which must never leave a member. */
+export function toPublicInstance(instance: Instance): Instance {
+  if (instance.extension === undefined) return instance;
+  const { extension: _, ...publicFields } = instance;
+  return publicFields;
+}
+
 /**
  * Returns whether an instance counts as UP. A suspect (timed-out or restored) instance never does,
  * even while it receives traffic.

@@ -7,6 +7,12 @@ import type * as wire from '../gen/index.js';
 import { NO_CALLS } from '../lib/latency-histogram.js';
 import { type SplitReport, sumCallResults } from '../model/call-stats.js';
 import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
+import {
+  CHECK_KINDS,
+  CHECK_STATUSES,
+  type HealthCheck,
+  type Maintenance,
+} from '../model/health-check.js';
 import { asRevision, asSessionId, type Revision } from '../model/id-types.js';
 import {
   INSTANCE_STATES,
@@ -14,7 +20,9 @@ import {
   type InstanceFilter,
   type InstanceState,
   pickRegistrationFields,
+  toPublicInstance,
 } from '../model/instance.js';
+import { type InstanceExtension, toClientExtension } from '../model/instance-extension.js';
 import {
   type NodeKind,
   type NodeStat,
@@ -27,7 +35,13 @@ import type { Outgoing } from './message-types.js';
 
 /** Node kinds and event types, indexed by their protobuf enum number. */
 export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];
-export const EVENT_TYPES: readonly EventType[] = ['created', 'changed', 'deleted', 'overridden'];
+export const EVENT_TYPES: readonly EventType[] = [
+  'created',
+  'changed',
+  'deleted',
+  'overridden',
+  'healthChanged',
+];
 const CAUSES: readonly Cause[] = [
   'client',
   'close',
@@ -82,13 +96,47 @@ export function toNodeMessage(node: Pick<TreeNode, 'path' | 'data' | 'stat'>): O
 }
 
 /** Converts a node message. The node's data is a view of the received buffer, not a copy. */
-export function fromNodeMessage(message: wire.Node, override?: wire.Override): TreeNode {
-  const node = {
+export function fromNodeMessage(message: wire.Node): TreeNode {
+  return {
     path: message.path,
     data: getNodeData(message),
     stat: fromStatMessage(message.stat),
   };
-  return override === undefined ? node : { ...node, override: fromOverrideMessage(override) };
+}
+
+/** Converts what an event or a snapshot carries beside an instance's node. */
+export function fromInstanceMetadata({
+  override,
+  health,
+}: Pick<wire.SnapshotNode, 'override' | 'health'>): Pick<TreeNode, 'override' | 'extension'> {
+  return {
+    ...(override !== undefined && { override: fromOverrideMessage(override) }),
+    ...(health !== undefined && { extension: fromHealthMessage(health) }),
+  };
+}
+
+function fromHealthMessage(message: wire.InstanceHealth): InstanceExtension {
+  return toClientExtension({
+    checks: message.checks.map(fromCheckMessage),
+    maintenance: message.maintenance.map(fromMaintenanceMessage),
+    revision: asRevision(message.revision),
+  });
+}
+
+/** Converts a check. A status from a later version counts as critical, and a kind as custom. */
+function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
+  return {
+    id: message.id,
+    kind: CHECK_KINDS.find((kind) => kind === message.kind) ?? 'custom',
+    status: CHECK_STATUSES.find((status) => status === message.status) ?? 'critical',
+    output: message.output,
+    since: message.since,
+    ...(message.timedOut && { timedOut: true as const }),
+  };
+}
+
+function fromMaintenanceMessage({ scope, reason }: wire.Maintenance): Maintenance {
+  return { scope: scope === 'host' ? 'host' : 'instance', reason };
 }
 
 /**
@@ -119,6 +167,7 @@ function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
     node: toNodeMessage(event),
     cause: event.cause,
     override: event.override,
+    health: event.extension?.health,
   };
 }
 
@@ -145,12 +194,12 @@ function fromEventMessage(message: wire.Event, revision: Revision, ordinal: numb
     cause: CAUSES.find((cause) => cause === message.cause) ?? 'client',
     aclId: 0,
   };
-  if (message.override === undefined) return event;
-  return { ...event, override: fromOverrideMessage(message.override) };
+  if (message.override === undefined && message.health === undefined) return event;
+  return { ...event, ...fromInstanceMetadata(message) };
 }
 
 export function toSnapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {
-  return { node: toNodeMessage(node), override: node.override };
+  return { node: toNodeMessage(node), override: node.override, health: node.extension?.health };
 }
 
 export function toStateEnum(state: InstanceState): number {
@@ -166,7 +215,7 @@ export function fromStateEnum(state: number): InstanceState | undefined {
 }
 
 export function toInstanceMessage(instance: Instance): Outgoing<wire.Instance> {
-  return { ...instance, state: toStateEnum(instance.state) };
+  return { ...toPublicInstance(instance), state: toStateEnum(instance.state) };
 }
 
 export function toSettingsMessage(
@@ -186,7 +235,7 @@ export function toFilterMessage(
 }
 
 export function fromInstanceMessage(message: wire.Instance): Instance {
-  const { override } = message;
+  const { override, checks, maintenance } = message;
   return {
     // Copy the fields by name instead of spreading the message, because the defaults of omitted
     // fields exist only on its prototype.
@@ -206,6 +255,8 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     createRevision: asRevision(message.createRevision),
     incarnation: asRevision(message.incarnation),
     ...(override !== undefined && { override: fromOverrideMessage(override) }),
+    ...(checks.length > 0 && { checks: checks.map(fromCheckMessage) }),
+    ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
     ...(message.suspect && { suspect: true as const }),
   };
 }

@@ -11,6 +11,7 @@ import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from './limits.js';
 
 interface CacheEntry {
   readonly node: Pick<TreeNode, 'stat' | 'override'>;
+  readonly healthRevision: number | undefined;
   readonly bytes: Buffer;
 }
 
@@ -28,15 +29,19 @@ export class EncodedInstanceCache {
    */
   get(node: TreeNode): Buffer | undefined {
     const entry = this.#byPath.get(node.path);
-    const isHit = entry !== undefined && isSameVersion(entry.node, node);
+    const isHit =
+      entry !== undefined &&
+      entry.healthRevision === node.extension?.health.revision &&
+      isSameVersion(entry.node, node);
     const bytes = isHit ? entry.bytes : encode(node);
     this.#store(node, bytes);
     return bytes === NOT_AN_INSTANCE ? undefined : bytes;
   }
 
-  #store({ path, stat, override }: TreeNode, bytes: Buffer): void {
+  #store({ path, stat, override, extension }: TreeNode, bytes: Buffer): void {
     this.#evict(path);
-    this.#byPath.set(path, { node: { stat, ...(override && { override }) }, bytes });
+    const node = { stat, ...(override && { override }) };
+    this.#byPath.set(path, { node, healthRevision: extension?.health.revision, bytes });
     this.#bytes += entrySize(path, bytes);
     for (const oldestPath of this.#byPath.keys()) {
       if (this.#bytes <= ENCODED_INSTANCE_CACHE_BYTES_MAX) return;

@@ -101,6 +101,11 @@ function writeEvent(writer: MessageWriter, event: TreeEvent): void {
   writeNode(writer, tags.EVENT_NODE, event);
   writer.text(tags.EVENT_CAUSE, event.cause);
   if (event.override !== undefined) writeOverride(writer, tags.EVENT_OVERRIDE, event.override);
+  if (event.extension !== undefined)
+    writer.lengthDelimited(
+      tags.EVENT_HEALTH,
+      codec('InstanceHealth').encode(event.extension.health),
+    );
   writer.end(start);
 }
 

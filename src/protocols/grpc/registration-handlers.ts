@@ -1,7 +1,7 @@
 /**
- * Handlers for registration RPCs. Catalog.RegisterStream and Catalog.SetState manage a registration
- * that is bound to a stream. Catalog.RegisterTtl and Catalog.DeregisterTtl manage a TTL
- * registration, which the client renews with heartbeats to any member.
+ * Handlers for registration RPCs. RegisterStream, SetState and ReportCheck manage a registration
+ * that is bound to a stream. RegisterTtl and DeregisterTtl manage a TTL registration, which the
+ * client renews with heartbeats to any member.
  */
 
 import { getDrainWaitMs } from '../../api/catalog-operations.js';
@@ -58,6 +58,15 @@ export function setState(context: GrpcContext) {
           ? { revision: result, drainWaitMs: getDrainWaitMs(call.request, context.service.readers) }
           : result,
       ),
+    );
+  };
+}
+
+export function reportCheck(context: GrpcContext) {
+  return (call: ServerCall<wire.ReportCheckRequest>, reply: AnyReply): void => {
+    const finish = createCallFinisher(context, reply, 'Catalog/ReportCheck');
+    context.streamRegistrations.reportCheck(call.request, getPrincipal(call), (result) =>
+      finish(typeof result === 'number' ? { revision: result } : result),
     );
   };
 }

@@ -23,7 +23,12 @@ import {
   withRecovery,
   withSafeDecoders,
 } from './recovery-interceptor.js';
-import { createTtlHandlers, handleRegisterStream, setState } from './registration-handlers.js';
+import {
+  createTtlHandlers,
+  handleRegisterStream,
+  reportCheck,
+  setState,
+} from './registration-handlers.js';
 import { SessionStream } from './session-stream.js';
 import { subscribe } from './subscription.js';
 import { unaryHandlers } from './unary-calls.js';
@@ -68,6 +73,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     Subscribe: toStreamHandler(subscribe),
     RegisterStream: toStreamHandler(handleRegisterStream),
     SetState: setState(context),
+    ReportCheck: reportCheck(context),
     ...createTtlHandlers(context),
   };
   return [

@@ -351,6 +351,7 @@ const OPERATIONS: {
   instances: { ...CATALOG_OPERATIONS.Instances, field: 'instances' },
   register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
   updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
+  reportCheck: SESSION_REGISTRATION_OPERATIONS.reportCheck,
   deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };
 

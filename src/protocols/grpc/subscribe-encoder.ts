@@ -82,9 +82,10 @@ export class SubscribeEncoder implements SubscriptionEncoder<Buffer> {
 
   *caughtUp({ events, revision, coalesced }: BacklogBatch): Generator<Buffer> {
     const visibleChanges = events.flatMap(({ event, wasRegistered }) => {
-      const { path, data, override } = event;
+      const { path, data, override, extension } = event;
       const change = this.#reader.translate(event, wasRegistered);
-      return change === undefined ? [] : [{ path, data, change, ...(override && { override }) }];
+      const metadata = { ...(override && { override }), ...(extension && { extension }) };
+      return change === undefined ? [] : [{ path, data, change, ...metadata }];
     });
     const parts = chunkByBytes(visibleChanges);
     for (const [i, part] of parts.entries()) {

@@ -11,6 +11,7 @@ import type * as wire from '../../gen/index.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
+import { estimateHealthBytes } from '../../model/health-check.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import type { Override, TreeNode } from '../../model/node.js';
 import { toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
@@ -47,10 +48,10 @@ export function encodeWatchSnapshot(snapshot: SnapshotDelivery): Buffer[] {
   });
 }
 
-/** Upper bound on a node's encoded size, excluding its path, data and override. */
+/** Upper bound on a node's encoded size, excluding its path, data, override and health. */
 const NODE_OVERHEAD_BYTES = 128;
 
-type Sized = Pick<TreeNode, 'path' | 'data' | 'override'>;
+type Sized = Pick<TreeNode, 'path' | 'data' | 'override' | 'extension'>;
 
 /**
  * Splits nodes into chunks of about `bytesMax` bytes. Always returns at least one chunk, which may
@@ -74,9 +75,10 @@ export function chunkByBytes<T extends Sized>(
   return parts;
 }
 
-function estimateSize({ path, data, override }: Sized): number {
+function estimateSize({ path, data, override, extension }: Sized): number {
   const characterCount = path.length + (override === undefined ? 0 : textLength(override));
-  return NODE_OVERHEAD_BYTES + data.length + UTF8_BYTES_PER_CHAR_MAX * characterCount;
+  const healthBytes = estimateHealthBytes(extension?.health);
+  return NODE_OVERHEAD_BYTES + data.length + healthBytes + UTF8_BYTES_PER_CHAR_MAX * characterCount;
 }
 
 function textLength({ action, actor, reason }: Override): number {

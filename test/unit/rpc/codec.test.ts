@@ -100,6 +100,7 @@ describe('service definitions', () => {
       'Departures',
       'RegisterStream',
       'SetState',
+      'ReportCheck',
       'RegisterTtl',
       'DeregisterTtl',
     ]);

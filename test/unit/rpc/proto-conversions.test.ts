@@ -7,6 +7,7 @@ import { fromErrorDetail, toErrorDetail } from '../../../src/rpc/error-conversio
 import {
   fromEventsMessage,
   fromInstanceMessage,
+  fromInstanceMetadata,
   fromNodeMessage,
   fromStatMessage,
   toEventsMessage,
@@ -56,7 +57,8 @@ describe('conversion to and from protobuf messages', () => {
   it('every field of a snapshot node, including its override, survives a protobuf round trip', () => {
     const bytes = codec('Snapshot').encode({ nodes: [toSnapshotNodeMessage(node)] });
     const [decodedNode] = codec('Snapshot').decode(bytes).nodes;
-    expect(fromNodeMessage(decodedNode!.node!, decodedNode!.override)).toEqual(node);
+    const metadata = fromInstanceMetadata(decodedNode!);
+    expect({ ...fromNodeMessage(decodedNode!.node!), ...metadata }).toEqual(node);
   });
 
   it('every field of an event except its ACL survives a protobuf round trip', () => {

@@ -5,6 +5,7 @@
  */
 
 import { memoizeWeak } from '../../../lib/collections/group-by.js';
+import type { HealthCheck } from '../../../model/health-check.js';
 import type { Instance } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
 import { fieldNames } from '../../../rpc/proto-json.js';
@@ -13,6 +14,7 @@ import { fieldNames } from '../../../rpc/proto-json.js';
 const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {
   override: null,
   suspect: false,
+  maintenance: [],
 };
 let instanceFieldNames: readonly (keyof Instance)[] | undefined;
 
@@ -25,8 +27,13 @@ export const serializeInstance = memoizeWeak((instance: Instance): string => {
   const fields: Record<string, unknown> = {};
   for (const name of instanceFieldNames)
     fields[name] = instance[name] ?? OPTIONAL_FIELD_DEFAULTS[name];
+  fields.checks = instance.checks?.map(toCheckFields) ?? [];
   return JSON.stringify(fields);
 });
+
+function toCheckFields({ id, kind, status, output, since, timedOut }: HealthCheck): object {
+  return { id, kind, status, output, since, timedOut: timedOut === true };
+}
 
 /** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */
 export function* serializeInstances(

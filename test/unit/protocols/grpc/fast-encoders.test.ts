@@ -2,7 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../../src/gen/index.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
+import { CHECK_KINDS, CHECK_STATUSES } from '../../../../src/model/health-check.js';
 import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
+import { toClientExtension } from '../../../../src/model/instance-extension.js';
 import type { NodeStat, Override } from '../../../../src/model/node.js';
 import {
   encodeMessage,
@@ -62,9 +64,31 @@ const override: fc.Arbitrary<Override> = fc.record({
   until: uint53Arbitrary,
   revision,
 });
+const health = fc.record({
+  checks: fc.array(
+    fc.record({
+      id: text,
+      kind: fc.constantFrom(...CHECK_KINDS),
+      status: fc.constantFrom(...CHECK_STATUSES),
+      output: text,
+      since: uint53Arbitrary,
+    }),
+    { maxLength: 2 },
+  ),
+  maintenance: fc.array(fc.record({ scope: fc.constant('host' as const), reason: text }), {
+    maxLength: 1,
+  }),
+  revision,
+});
 const event: fc.Arbitrary<TreeEvent> = fc
-  .tuple(node, fc.constantFrom(...EVENT_TYPES), revision, fc.option(override, { nil: undefined }))
-  .map(([nodeFields, type, atRevision, eventOverride]) => ({
+  .tuple(
+    node,
+    fc.constantFrom(...EVENT_TYPES),
+    revision,
+    fc.option(override, { nil: undefined }),
+    fc.option(health, { nil: undefined }),
+  )
+  .map(([nodeFields, type, atRevision, eventOverride, eventHealth]) => ({
     ...nodeFields,
     type,
     revision: atRevision,
@@ -72,6 +96,7 @@ const event: fc.Arbitrary<TreeEvent> = fc
     cause: 'expiry' as const,
     aclId: 0,
     ...(eventOverride !== undefined && { override: eventOverride }),
+    ...(eventHealth !== undefined && { extension: toClientExtension(eventHealth) }),
   }));
 
 function expectSameMessage<Name extends keyof Messages>(
