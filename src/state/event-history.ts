@@ -3,7 +3,9 @@
  * bytes. It is not replicated, and after a restart it begins at the loaded revision. Invariant:
  * every event above `compactRevision` is retained.
  */
+
 import type { EventBatch, TreeEvent } from '../model/event.js';
+import { estimateHealthBytes } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX } from '../model/limits.js';
 import { EventRing } from './event-ring.js';
@@ -114,6 +116,7 @@ function filterBatch(
 
 function computeOverheadBytes(batch: EventBatch): number {
   let bytes = 0;
-  for (const event of batch.events) bytes += EVENT_OVERHEAD_BYTES + event.path.length;
+  for (const { path, extension } of batch.events)
+    bytes += EVENT_OVERHEAD_BYTES + path.length + estimateHealthBytes(extension?.health);
   return bytes;
 }

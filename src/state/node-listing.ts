@@ -2,10 +2,12 @@
  * Read operations on the current tree: single nodes, pages of children and subtree walks. Every
  * page is bounded by count and bytes. The pages of one listing may come from different revisions.
  */
+
 import { getExpectedCount } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { countBefore } from '../lib/collections/binary-search.js';
+import { estimateHealthBytes } from '../model/health-check.js';
 import { qualifyPath } from '../model/namespace.js';
 import { type CreationOrder, compareByCreation, READ, type TreeNode } from '../model/node.js';
 import { childPath, comparePaths, isWithin, lastPathSegment, ROOT } from '../model/path.js';
@@ -18,7 +20,7 @@ import type { TreeState } from './state-tables.js';
 
 export interface PageLimits {
   readonly limit: number;
-  /** Maximum total size of data and paths in a page. The first node is always included. */
+  /** Maximum total size of data, paths and health in a page. The first node is always included. */
   readonly bytesMax: number;
 }
 
@@ -198,10 +200,12 @@ class PageBuilder {
   /** Adds a node to the page. Returns false without adding it if the page is full. */
   #add(node: NodeRecord): boolean {
     const withData = this.#limits.withData && canRead(node, this.#principal);
-    const bytes = node.path.length + (withData ? node.dataLength : 0);
+    const treeNode = toTreeNode(node, this.#state, withData);
+    const healthBytes = estimateHealthBytes(treeNode.extension?.health);
+    const bytes = node.path.length + treeNode.data.length + healthBytes;
     if (this.#nodes.length > 0 && this.#isFull(bytes)) return false;
     this.#bytes += bytes;
-    this.#nodes.push(toTreeNode(node, this.#state, withData));
+    this.#nodes.push(treeNode);
     return true;
   }
 

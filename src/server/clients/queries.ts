@@ -10,6 +10,7 @@ import { unreachable } from '../../lib/assert.js';
 import { formatHostPort } from '../../lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../model/audit-records.js';
+import { estimateHealthBytes } from '../../model/health-check.js';
 import { NO_INDEX, type Revision } from '../../model/id-types.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX, UNPAGED_RESPONSE_BYTES_MAX } from '../../model/limits.js';
@@ -505,7 +506,7 @@ function listSuspects(
   for (const { suspect } of suspectsAfterCursor) {
     if (!isReadable(suspect)) continue;
     const { row, isListed: served, timedOutAt } = suspect;
-    bytes += row.data.length;
+    bytes += row.data.length + estimateHealthBytes(tree.extensions.get(row.path)?.health);
     if (suspects.length === pageLimit(limit) || (bytes > PAGE_BYTES_MAX && suspects.length > 0))
       return { type: 'suspects', suspects, more: true };
     const { source, timeoutMs } = row;
@@ -756,7 +757,11 @@ export function estimateResponseBytes(response: QueryResult): number {
     case 'node':
       return response.node?.data.length ?? 0;
     case 'nodes':
-      return sum(response.nodes ?? [], ({ path, data }) => path.length + data.length);
+      return sum(
+        response.nodes ?? [],
+        ({ path, data, extension }) =>
+          path.length + data.length + estimateHealthBytes(extension?.health),
+      );
     case 'names':
       return response.names.bytes;
     case 'owned':

@@ -10,6 +10,7 @@ import { UsageCounter } from '../../admission/fair-share.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { assert } from '../../lib/assert.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
+import { estimateHealthBytes } from '../../model/health-check.js';
 import { asRevision, type Revision } from '../../model/id-types.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
@@ -408,11 +409,10 @@ function groupByChannel(watches: readonly Watch[]): ChannelRouter<ChannelGroup> 
   return groups;
 }
 
-function estimateBytes(
-  items: readonly { readonly path: string; readonly data: Uint8Array }[],
-): number {
+function estimateBytes(items: readonly Pick<TreeEvent, 'path' | 'data' | 'extension'>[]): number {
   let bytes = ITEM_BYTES;
-  for (const { path, data } of items) bytes += ITEM_BYTES + path.length + data.length;
+  for (const { path, data, extension } of items)
+    bytes += ITEM_BYTES + path.length + data.length + estimateHealthBytes(extension?.health);
   return bytes;
 }
 
