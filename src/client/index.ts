@@ -7,6 +7,13 @@ export type { ErrorCode, ErrorOptions, ErrorReason, FailureOutcome } from '../mo
 export { isRollcallError, RollcallError } from '../model/errors.js';
 export type { Cause, EventType } from '../model/event.js';
 export type {
+  CheckKind,
+  CheckStatus,
+  HealthCheck,
+  InstanceHealth,
+  Maintenance,
+} from '../model/health-check.js';
+export type {
   Instance,
   InstanceSpec,
   InstanceState,

@@ -3,6 +3,7 @@
 import type { ServiceSummary as WireServiceSummary } from '../../gen/index.js';
 import type { CallResult } from '../../model/error-classification.js';
 import type { RollcallError } from '../../model/errors.js';
+import type { CheckKind, CheckStatus } from '../../model/health-check.js';
 import type {
   Instance,
   InstanceFilter,
@@ -52,6 +53,18 @@ export type InstanceTarget = { readonly port: number } & OptionalInstanceFields;
  */
 export type RegistrationTarget = ServerLike | InstanceTarget | number;
 
+/** The result of a health check that the program runs itself. */
+export interface CheckUpdate {
+  /** Identifies the check among the instance's checks, of which there may be 16. */
+  readonly id: string;
+  /** Default: the check's previous kind, or `custom`. */
+  readonly kind?: CheckKind | undefined;
+  /** `critical` makes the instance DOWN. An instance with a `warning` still receives traffic. */
+  readonly status: CheckStatus;
+  /** Describes the result, in at most 4096 bytes. Every reader of the service can see it. */
+  readonly output?: string | undefined;
+}
+
 /** Options for `Client.register`. The address and port are usually taken from the server. */
 export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
   /**
@@ -89,6 +102,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    * true.
    */
   readonly drainOnSigterm?: boolean | undefined;
+  /**
+   * The first results of the instance's health checks. They are registered atomically with the
+   * instance. Report later results with `Registration.reportCheck`.
+   */
+  readonly checks?: readonly CheckUpdate[] | undefined;
 }
 
 /** A partial update of an instance. Omitted fields are unchanged. */
@@ -124,6 +142,13 @@ export interface Registration extends AsyncDisposable {
    * instance.
    */
   setState(state: InstanceState, options?: CallOptions): Promise<Instance>;
+  /**
+   * Reports the result of a health check, and resolves with the updated instance. An unknown ID
+   * adds a check. Only a first result or a change of status is written, so call it after every run
+   * of the check. Like `setState`, a result that cannot be written in time is kept, and sent with
+   * the next registration or report.
+   */
+  reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
   /**
    * Milliseconds until all clients know that the instance is draining, as reported by the cluster
    * when the drain started. It is 250 if all clients use streams, and up to 20000 if some poll.

@@ -186,8 +186,8 @@ export function ignoreErrorCodes(...codes: readonly ErrorCode[]): (error: unknow
  * Converts a protobuf node to the public type. The data is copied, because a view into the buffer
  * would keep the whole received frame in memory.
  */
-export function toTreeNode(message: wire.Node, override?: wire.Override): TreeNode {
-  const node = fromNodeMessage(message, override);
+export function toTreeNode(message: wire.Node): TreeNode {
+  const node = fromNodeMessage(message);
   return { ...node, ...copyData(node) };
 }
 
@@ -197,9 +197,10 @@ function copyData({ data }: { readonly data: Uint8Array }): Pick<TreeNode, 'data
 }
 
 export function toTreeChanges(events: wire.Events): api.TreeChange[] {
-  return fromEventsMessage(events).events.map(({ type, path, stat, data, cause, override }) => {
-    const node = { path, ...copyData({ data }), stat };
-    return { type, path, node: override === undefined ? node : { ...node, override }, cause };
+  return fromEventsMessage(events).events.map((event) => {
+    const { type, path, stat, cause, override, extension } = event;
+    const metadata = { ...(override && { override }), ...(extension && { extension }) };
+    return { type, path, node: { path, ...copyData(event), stat, ...metadata }, cause };
   });
 }
 

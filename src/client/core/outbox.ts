@@ -473,8 +473,10 @@ function mustRetain({ isDone, message }: Operation): boolean {
   return !isDone || message.seq > 0;
 }
 
-function refersToRevision({ updateInstance, deregister, transact }: OperationMessage): boolean {
-  if (updateInstance !== undefined || (deregister?.incarnation ?? 0) > 0) return true;
+function refersToRevision(message: OperationMessage): boolean {
+  const { updateInstance, reportCheck, deregister, transact } = message;
+  if (updateInstance !== undefined || reportCheck !== undefined) return true;
+  if ((deregister?.incarnation ?? 0) > 0) return true;
   const guards = transact?.guards ?? [];
   return guards.some(({ createRevision, modifyRevision, childrenRevision, owner }) =>
     [createRevision, modifyRevision, childrenRevision, owner].some((item) => item !== undefined),

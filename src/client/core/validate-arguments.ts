@@ -265,7 +265,14 @@ const OPTIONS_BY_CALL = {
     sessionTimeoutMs: true,
     graceMs: true,
     drainOnSigterm: true,
+    checks: true,
   } satisfies OptionSchemaFor<api.RegisterOptions>,
+  'health check': {
+    id: true,
+    kind: true,
+    status: true,
+    output: true,
+  } satisfies OptionSchemaFor<api.CheckUpdate>,
   'target of register': {
     ...REGISTRATION_FIELD_SCHEMA,
     port: true,

@@ -11,6 +11,7 @@ import type { InstanceFilter } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { comparePaths } from '../../model/path.js';
 import type { Outgoing } from '../../rpc/message-types.js';
+import { fromInstanceMetadata } from '../../rpc/proto-conversions.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
 import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
@@ -510,9 +511,10 @@ export class WatchAssembler {
       };
     }
     const pendingSnapshot = this.#pendingSnapshot;
-    for (const { node, override } of nodes) {
-      if (node === undefined) continue;
-      const clientNode = this.#root.toClientNode(toTreeNode(node, override));
+    for (const entry of nodes) {
+      if (entry.node === undefined) continue;
+      const node = { ...toTreeNode(entry.node), ...fromInstanceMetadata(entry) };
+      const clientNode = this.#root.toClientNode(node);
       pendingSnapshot.nodes.set(clientNode.path, clientNode);
     }
     pendingSnapshot.isComplete = complete;

@@ -9,6 +9,7 @@ import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
+import type { CheckReport } from '../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { fromInstanceMessage, toFilterMessage, toStateEnum } from '../../rpc/proto-conversions.js';
@@ -36,12 +37,13 @@ export interface RegisterResult {
 export function planRegister(
   spec: InstanceSpec,
   registrationFlags: { readonly takeover: boolean; readonly static: boolean },
+  checks: readonly CheckReport[] = [],
 ): OperationPlan<RegisterResult> {
-  const body = { register: { ...toRegisterRequest(spec), ...registrationFlags } };
+  const body = { register: { ...toRegisterRequest(spec), ...registrationFlags, checks } };
   return createPlan({
     body,
     isWrite: true,
-    bytes: estimateBytes(spec),
+    bytes: estimateBytes(spec) + estimateBytes(checks),
     parseResponse: parseRegisterResponse,
   });
 }
@@ -56,6 +58,16 @@ export function planUpdate(spec: InstanceSpec, incarnation: number) {
     return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
   };
   return createPlan({ body, isWrite: true, bytes: estimateBytes(spec), parseResponse });
+}
+
+/** Builds the request that reports a health check. Its result is the revision of the write. */
+export function planReportCheck(
+  { service, id, incarnation }: Instance,
+  check: CheckReport,
+): OperationPlan<number> {
+  const body = { reportCheck: { service, id, incarnation, check } };
+  const bytes = estimateBytes(body);
+  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
 }
 
 export interface DeregisterParams {
@@ -92,8 +104,8 @@ export function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterReq
   return { ...spec, state: toStateEnum(spec.state) };
 }
 
-function estimateBytes(spec: InstanceSpec): number {
-  return JSON.stringify(spec).length;
+function estimateBytes(fields: object): number {
+  return JSON.stringify(fields).length;
 }
 
 function parseRegisterResponse(response: OperationResponse): RegisterResult {

@@ -23,6 +23,7 @@ import { validateName } from '../../model/path.js';
 import { fromStatMessage } from '../../rpc/proto-conversions.js';
 import { DeadlineTimer } from '../core/timers.js';
 import type * as api from '../types.js';
+import { parseCachedHealth } from './cached-health.js';
 
 export interface DiskCacheDeps {
   readonly time: Time;
@@ -462,11 +463,11 @@ function parseSettings(value: unknown): api.ServiceSettingsView | undefined {
  */
 function encodeLine(instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
-  const { suspect, restored } = instance;
+  const { suspect, restored, checks, maintenance } = instance;
   const override = instance.override && encodeOverride(instance.override);
   const nodeMetadata = { id, sequence, revision, createRevision, ordinal, incarnation, override };
   const data = Buffer.from(encodeInstance(instance)).toString();
-  return `${data}\t${JSON.stringify({ ...nodeMetadata, suspect, restored })}\n`;
+  return `${data}\t${JSON.stringify({ ...nodeMetadata, suspect, restored, checks, maintenance })}\n`;
 }
 
 /**
@@ -496,7 +497,10 @@ function decodeLine(service: string, line: Buffer): Instance | undefined {
   };
   const override = parseOverride(nodeMetadata.override);
   const node = { path: instancePath(service, id), data: line.subarray(0, tabIndex), stat };
-  const instance = decodeInstance(override === undefined ? node : { ...node, override });
+  const decoded = decodeInstance(override === undefined ? node : { ...node, override });
+  const hasHealth = 'checks' in nodeMetadata || 'maintenance' in nodeMetadata;
+  const instance =
+    decoded && hasHealth ? { ...decoded, ...parseCachedHealth(nodeMetadata) } : decoded;
   if (instance === undefined || nodeMetadata.suspect !== true) return instance;
   return { ...instance, suspect: true, ...(nodeMetadata.restored === true && { restored: true }) };
 }

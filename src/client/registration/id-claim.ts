@@ -5,17 +5,19 @@
  */
 
 import { nextCandidateId } from '../../catalog/registration-spec.js';
+import { type CheckInput, parseChecks, ReportedChecks } from '../../catalog/reported-checks.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import type { Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
+import type { CheckReport } from '../../model/health-check.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { TransactionBuilder } from '../core/node-operations.js';
 import { planGet } from '../core/operation.js';
-import { check, checkRequest, checkState } from '../core/validate-arguments.js';
+import { check, checkOptions, checkRequest, checkState } from '../core/validate-arguments.js';
 import {
   planDeregister,
   planRegister,
@@ -55,6 +57,8 @@ export function isTransient({ code, retryable }: RollcallError): boolean {
 export interface ClaimOptions {
   readonly takeover: boolean;
   readonly static: boolean;
+  /** The first results of the instance's health checks. */
+  readonly checks: readonly CheckReport[];
 }
 
 interface ClaimDeps {
@@ -73,6 +77,7 @@ export class IdClaim {
   spec: InstanceSpec;
   /** The spec that was last written to the catalog. */
   writtenSpec: InstanceSpec | undefined;
+  readonly checks: ReportedChecks;
   /** True if a register request was sent and its outcome is unknown. */
   mayBeRegistered = false;
 
@@ -81,6 +86,7 @@ export class IdClaim {
     this.#ids = deps.ids ?? [spec.id];
     this.spec = spec;
     this.options = options;
+    this.checks = new ReportedChecks(options.checks);
   }
 
   /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
@@ -132,16 +138,18 @@ export class IdClaim {
     { timeoutMs, signal }: CallOptions,
   ): Promise<RegisterResult> {
     const { spec } = this;
+    const checks = this.checks.all;
     const { time, closeSignal } = this.#deps;
     this.mayBeRegistered = true;
     try {
-      const plan = planRegister(spec, this.options);
+      const plan = planRegister(spec, this.options, checks);
       const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
       const registerResult = await withDeadline(deadlineOptions, (deadline) =>
         connection.call(plan, { timeoutMs, signal: deadline }),
       );
       this.mayBeRegistered = false;
       this.writtenSpec = spec;
+      this.checks.markWritten(checks);
       return registerResult;
     } catch (error) {
       if (isRollcallError(error) && error.outcome === 'not-applied') this.mayBeRegistered = false;
@@ -244,6 +252,21 @@ export function checkSpec(spec: InstanceSpec): void {
   const { address, protocol, basePath } = spec;
   const areAllStrings = [address, protocol, basePath].every((field) => typeof field === 'string');
   if (areAllStrings) checkRequest(validateInstanceUrl(spec));
+}
+
+/** Validates the `checks` option of a registration. */
+export function parseChecksOption(inputs: readonly CheckInput[] = []): readonly CheckReport[] {
+  check('option checks', Array.isArray(inputs), 'an array of check results');
+  for (const input of inputs) checkCheckFields(input);
+  const checks = parseChecks(inputs);
+  if (checks instanceof RollcallError) throw checks;
+  return checks;
+}
+
+/** Throws unless a check result is an object without unknown fields. */
+export function checkCheckFields(input: CheckInput): void {
+  check('check', typeof input === 'object' && input !== null, 'an object with an id and a status');
+  checkOptions('health check', input);
 }
 
 /** Reverts a rejected patch, except for fields that later patches have changed again. */

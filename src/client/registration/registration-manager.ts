@@ -25,6 +25,7 @@ import {
   type FetchClusterAddresses,
 } from './address/address-detector.js';
 import type { HostNetwork } from './address/host-network.js';
+import { parseChecksOption } from './id-claim.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
 import { type ResolvedTarget, resolveTarget } from './resolve-target.js';
 
@@ -78,6 +79,7 @@ export class Registrations {
     const { time, zone, closeSignal, checkOpen } = this.#deps;
     checkOpen(options.signal);
     checkRegistration(service, options);
+    const checks = parseChecksOption(options.checks);
     const { timeoutMs } = options;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
@@ -87,7 +89,11 @@ export class Registrations {
       addressDetector: this.#addressDetector,
     });
     checkOpen(options.signal);
-    const claimOptions = { takeover: options.takeover === true, static: options.static === true };
+    const claimOptions = {
+      takeover: options.takeover === true,
+      static: options.static === true,
+      checks,
+    };
     const registrationDeps = this.#createRegistrationDeps(options, target);
     const registration = new ServiceRegistration(registrationDeps, target.spec, claimOptions);
     this.#registrations.add(registration);

@@ -4,12 +4,15 @@
  * An update that cannot be written in time is kept and sent with the next registration, and its
  * caller gets outcome `unknown`. A rejected update is reverted.
  */
-import { instanceUrl } from '../../codec/instance.js';
+import { buildInstance, instanceUrl } from '../../codec/instance.js';
 import { backoffDelayMs, registrationBackoff } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
+import type { HealthCheck } from '../../model/health-check.js';
+import { asRevision } from '../../model/id-types.js';
 import type { Instance, InstanceSpec, InstanceState } from '../../model/instance.js';
+import { toClientExtension } from '../../model/instance-extension.js';
 import { DRAIN_WAIT_MS_MIN } from '../../model/limits.js';
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
@@ -20,6 +23,7 @@ import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operat
 import { checkNonNegativeInteger, checkOptions } from '../core/validate-arguments.js';
 import {
   planDeregister,
+  planReportCheck,
   planUpdate,
   type RegisterResult,
 } from '../discovery/catalog-operations.js';
@@ -28,6 +32,7 @@ import type { DetectedAddress } from './address/address-detector.js';
 import {
   applyPatch,
   type ClaimOptions,
+  checkCheckFields,
   DEREGISTER_TIMEOUT_MS,
   IdClaim,
   isTransient,
@@ -58,6 +63,8 @@ export interface RegistrationDeps {
 /** Default timeout of an update, including any wait for re-registration. */
 const UPDATE_TIMEOUT_MS_DEFAULT = 5_000;
 type FinalState = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
+/** Writes one part of the desired state, unless the catalog has it already. */
+type Writer = (instance: Instance, getOptions: () => api.CallOptions) => Promise<Instance>;
 
 export class ServiceRegistration implements api.Registration {
   readonly service: string;
@@ -168,6 +175,14 @@ export class ServiceRegistration implements api.Registration {
     return this.set({ state }, options);
   }
 
+  async reportCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
+    checkCheckFields(update);
+    const { checks } = this.#claim;
+    const check = checks.record(update);
+    if (check instanceof RollcallError) throw check;
+    return this.#commit(this.#createCheckWriter(check.id), options, () => checks.revert(check));
+  }
+
   async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     checkOptions('drain', options);
     checkNonNegativeInteger('waitMs', options.waitMs);
@@ -256,39 +271,44 @@ export class ServiceRegistration implements api.Registration {
     return this.#endSignal.signal.aborted;
   }
 
-  async #update(patch: api.InstancePatch, options: api.CallOptions): Promise<Instance> {
+  #update(patch: api.InstancePatch, options: api.CallOptions): Promise<Instance> {
     const claim = this.#claim;
     const previousSpec = claim.spec;
     claim.spec = applyPatch(previousSpec, patch);
-    this.#pendingUpdates++;
+    return this.#commit(this.#specWriter, options, () => {
+      claim.spec = revertPatch(claim.spec, patch, previousSpec);
+    });
+  }
+
+  /** Writes a change that was made to the desired state, and reverts it if it is rejected. */
+  async #commit(write: Writer, options: api.CallOptions, revert: () => void): Promise<Instance> {
+    const isSpecUpdate = write === this.#specWriter;
+    if (isSpecUpdate) this.#pendingUpdates++;
     try {
-      return await this.#syncSpec(options);
+      return await this.#sync(write, options);
     } catch (error) {
       if (!isRollcallError(error) || this.#isEnded) throw error;
       const willRetry = isTransient(error);
-      if (!willRetry && error.outcome === 'not-applied')
-        claim.spec = revertPatch(claim.spec, patch, previousSpec);
+      if (!willRetry && error.outcome === 'not-applied') revert();
       throw willRetry || this.state === 'REGISTERING' ? withOutcome(error, 'unknown') : error;
     } finally {
-      this.#pendingUpdates--;
+      if (isSpecUpdate) this.#pendingUpdates--;
     }
   }
 
   /**
-   * Writes the desired spec to the catalog. If the session is lost, waits for re-registration until
-   * the caller's deadline.
+   * Writes a part of the desired state to the catalog. If the session is lost, waits for
+   * re-registration until the caller's deadline.
    */
-  async #syncSpec({
-    timeoutMs = UPDATE_TIMEOUT_MS_DEFAULT,
-    signal,
-  }: api.CallOptions): Promise<Instance> {
+  async #sync(
+    write: Writer,
+    { timeoutMs = UPDATE_TIMEOUT_MS_DEFAULT, signal }: api.CallOptions,
+  ): Promise<Instance> {
     const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => this.#deps.time.nowMs());
     for (;;) {
       const instance = await this.#waitUntilRegistered({ timeoutMs: nextTimeoutMs(), signal });
-      // The re-registration has already written the desired spec.
-      if (this.#claim.writtenSpec === this.#claim.spec) return instance;
       try {
-        return await this.#write(instance, { timeoutMs: nextTimeoutMs(), signal });
+        return await write(instance, () => ({ timeoutMs: nextTimeoutMs(), signal }));
       } catch (error) {
         if (!isRollcallError(error)) throw error;
         if (
@@ -303,15 +323,40 @@ export class ServiceRegistration implements api.Registration {
     }
   }
 
-  async #write(instance: Instance, options: api.CallOptions): Promise<Instance> {
-    const { spec } = this.#claim;
+  readonly #specWriter: Writer = async (instance, getOptions) => {
+    const { spec, writtenSpec } = this.#claim;
+    if (writtenSpec === spec) return instance;
     const plan = planUpdate(spec, instance.incarnation);
-    const { revision, drainWaitMs } = await this.#connection.call(plan, options);
+    const { revision, drainWaitMs } = await this.#connection.call(plan, getOptions());
     this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
     this.#claim.writtenSpec = spec;
-    const updatedInstance = { ...instance, ...spec, url: instanceUrl(spec), revision } as Instance;
+    const updatedInstance = rebuildInstance(this.instance, spec, revision);
     this.#onWritten({ instance: updatedInstance, revision });
     return updatedInstance;
+  };
+
+  #createCheckWriter(id: string): Writer {
+    return async (instance, getOptions) => {
+      const { checks } = this.#claim;
+      const check = checks.unwritten.find((candidate) => candidate.id === id);
+      if (check === undefined) return instance;
+      const revision = await this.#connection.call(planReportCheck(instance, check), getOptions());
+      checks.markWritten([check]);
+      // The node's watch may have delivered the change already, with the leader's timestamp.
+      if (revision <= this.revision) return this.instance;
+      const checked = withCheck(this.instance, { ...check, since: this.#deps.time.wallMs() });
+      const updatedInstance = rebuildInstance(checked, this.#claim.writtenSpec!, revision);
+      this.#onWritten({ instance: updatedInstance, revision });
+      return updatedInstance;
+    };
+  }
+
+  /** Writes the changes that were made during a re-registration and that it did not carry. */
+  async #writeLateChanges(): Promise<void> {
+    const writers = this.#claim.checks.unwritten.map(({ id }) => this.#createCheckWriter(id));
+    // A caller that is still waiting writes the spec itself, and reverts it if it is rejected.
+    if (this.#pendingUpdates === 0) writers.push(this.#specWriter);
+    await Promise.allSettled(writers.map((write) => this.#sync(write, {})));
   }
 
   /**
@@ -459,9 +504,7 @@ export class ServiceRegistration implements api.Registration {
       if (address !== undefined && address !== claim.spec.address)
         claim.spec = { ...claim.spec, address };
       this.#onRegistered(await this.#claim.register(this.#connection, {}));
-      // Write any update that was made in the meantime by a caller that is no longer waiting.
-      if (claim.writtenSpec !== claim.spec && this.#pendingUpdates === 0)
-        await this.#syncSpec({}).catch(() => undefined);
+      await this.#writeLateChanges();
     } catch (error) {
       if (this.#isEnded) return;
       const failure = asRollcallError(error);
@@ -499,6 +542,20 @@ export class ServiceRegistration implements api.Registration {
     this.#deps.onEnded(this);
     await this.#deps.releaseConnection(this.#connection);
   }
+}
+
+/** Returns the instance as the catalog holds it after a write of its owner at this revision. */
+function rebuildInstance(instance: Instance, spec: InstanceSpec, writtenAt: number): Instance {
+  const { override, checks = [], maintenance = [] } = instance;
+  const revision = asRevision(writtenAt);
+  const stat = { ...instance, modifyRevision: revision };
+  const extension = toClientExtension({ checks, maintenance, revision });
+  return buildInstance(spec, { stat, extension, ...(override && { override }) });
+}
+
+function withCheck(instance: Instance, check: HealthCheck): Instance {
+  const checksById = new Map(instance.checks?.map((other) => [other.id, other]));
+  return { ...instance, checks: [...checksById.set(check.id, check).values()] };
 }
 
 function asRollcallError(error: unknown): RollcallError {

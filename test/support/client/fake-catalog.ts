@@ -31,7 +31,13 @@ export function applyToCatalog(
     incarnation: revision,
     state,
   });
-  const instance = { ...register, revision, createRevision: revision, incarnation: revision };
+  const instance = {
+    ...register,
+    maintenance: [],
+    revision,
+    createRevision: revision,
+    incarnation: revision,
+  };
   return { register: { instance: instance as never, revision, tookOver: false } };
 }
 

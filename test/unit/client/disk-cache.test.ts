@@ -27,6 +27,20 @@ import {
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { until } from '../../support/drill.js';
 
+test('checks and maintenance mode survive the disk cache, together with the state', async () => {
+  const check = { id: 'db', kind: 'tcp', status: 'critical', output: 'a\tb\n', since: 5 } as const;
+  const [a, b] = instances('ab');
+  const list = cachedInstanceList({
+    instances: [
+      { ...a!, state: 'DOWN', checks: [check], maintenance: [{ scope: 'host', reason: 'x' }] },
+      { ...b!, suspect: true, checks: [{ ...check, timedOut: true }] },
+    ],
+  });
+  const store = new CacheFileStore(createCacheDir());
+  await store.write(CACHE_KEY, list);
+  expect((await store.read(CACHE_KEY))?.cachedList?.instances).toEqual(list.instances);
+});
+
 describe('a view that starts from the disk cache', () => {
   async function startWithDiskCache(cachedList: CachedInstanceList | undefined, ageMs = 0) {
     const dir = createCacheDir();

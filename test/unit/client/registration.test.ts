@@ -51,7 +51,7 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
     return new ServiceRegistration(
       deps,
       { ...SPEC, ...fields },
-      { takeover: false, static: false },
+      { takeover: false, static: false, checks: [] },
     );
   };
   return { ...fixture, pool, register };
