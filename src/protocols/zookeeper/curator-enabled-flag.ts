@@ -1,9 +1,9 @@
 /**
  * Sets `enabled: false` in the data that ZooKeeper clients read for instances that must not receive
  * traffic, because clients such as Curator honor no other signal. This covers instances drained by
- * an operator and those that `catalog/routing.ts` excludes. The stored data is not modified. The
- * instance's own session reads it unchanged, because it may register again with the data that it
- * reads.
+ * an operator, those with a critical check or in maintenance, and those that `catalog/routing.ts`
+ * excludes. The stored data is not modified. The instance's own session reads it unchanged, because
+ * it may register again with the data that it reads.
  *
  * One watch on the catalog finds the services in which routing can disable an instance: those with
  * a traffic split, an instance of weight 0, or an instance restored from a backup. Only those
@@ -13,11 +13,17 @@ import { attachIsolated, type CallContext, type CallSink } from '../../api/fault
 import { getRejection } from '../../api/operation.js';
 import { readSettingsView } from '../../catalog/service-view.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
-import { decodeInstance, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import {
+  decodeInstance,
+  deriveState,
+  isInstancePath,
+  SERVICES_ROOT,
+} from '../../codec/instance.js';
 import { parseObject } from '../../codec/untrusted-json.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
+import { isHealthy } from '../../model/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
@@ -106,15 +112,16 @@ export class CuratorEnabledFlag implements CallSink {
       return { ...result, stat: withMinRevision(result.stat, minModifyRevision) };
     if (result.type !== 'node' || result.node === undefined) return result;
     const { node } = result;
-    if (service === undefined && node.override === undefined) return result;
-    const adjustedNode = { ...node, stat: withMinRevision(node.stat, minModifyRevision) };
+    const health = node.extension?.health;
+    if (service === undefined && node.override === undefined && health === undefined) return result;
+    const minRevision = Math.max(minModifyRevision, health?.revision ?? 0);
+    const adjustedNode = { ...node, stat: withMinRevision(node.stat, minRevision) };
     if (node.stat.owner === session) return { ...result, node: adjustedNode };
     if (node.override !== undefined)
       return { ...result, node: markDrained(adjustedNode, node.override) };
-    return {
-      ...result,
-      node: service!.routing.isDisabled(path) ? markDisabled(adjustedNode) : adjustedNode,
-    };
+    const isFailing = !isHealthy({ state: deriveState('UP', health) });
+    const isDisabled = isFailing || service?.routing.isDisabled(path);
+    return { ...result, node: isDisabled ? markDisabled(adjustedNode) : adjustedNode };
   }
 
   deliver(batch: readonly Delivery[]): void {

@@ -44,9 +44,9 @@ const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
  * scope triggers, or 0 for none.
  */
 function getTriggeredKinds(scope: FeedScope, type: TreeEventType): number {
-  // An operator's drain or block changes only the instance's data as clients see it, so it does not
-  // fire child watches on the parent.
-  if (type === 'overridden' && scope === 'names') return 0;
+  // An operator's override or a change of health changes only the instance's data as clients see
+  // it, so it does not fire child watches on the parent.
+  if ((type === 'overridden' || type === 'healthChanged') && scope === 'names') return 0;
   // Child watches fire for the node itself only when it is deleted, which removes its child list
   // too.
   if (scope === 'node' && type !== 'deleted') return DATA | PERSISTENT;
@@ -407,8 +407,8 @@ interface RestoredWatch {
   /** Whether the watch is waiting for the node to be created. */
   readonly isAbsent: boolean;
   /**
-   * Whether the node is an instance. An operator's override changes its visible data without
-   * changing the node's stat.
+   * Whether the node is an instance. An operator's override or a change of health changes its
+   * visible data without changing the node's stat.
    */
   readonly isInstance?: boolean;
 }
