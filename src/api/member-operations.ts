@@ -274,6 +274,10 @@ function estimateEventSize(event: ClusterEvent): number {
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * event.text.length;
   if (event.type === 'leader')
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * event.leader.length;
+  if (event.type === 'health') {
+    const text = event.service + event.id + event.check + event.output;
+    return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * text.length;
+  }
   const strings = [...event.names, ...event.commonAttributes.map(({ value }) => value)];
   const characters = strings.reduce((sum, { length }) => sum + length, 0);
   return (
@@ -291,6 +295,7 @@ function toEventMessage(
     const { level, event: name, text } = event;
     return { time, log: { level, event: name, text } };
   }
+  if (event.type === 'health') return { time, health: event };
   if (event.type !== 'leader')
     return { time, bulkChange: toBulkChangeMessage(event, getMemberName) };
   const { term, leader, leaderlessMs } = event;

@@ -6,6 +6,7 @@
 
 import type { Instance, InstanceEvent } from '../client/index.js';
 import { formatAddress, getDisplayState } from '../format/addresses-and-ids.js';
+import { summarizeHealth } from '../format/instance-health.js';
 import { displayWidth, pad, printable } from './output.js';
 
 /**
@@ -120,10 +121,12 @@ export class InstanceEventFormatter {
   }
 }
 
-/** Formats an instance as HOST:PORT, followed by its state unless it is UP. */
+/** Formats an instance as HOST:PORT, followed by its state unless it is UP, and any failure. */
 function formatAddressAndState(instance: Instance): string {
   const state = getDisplayState(instance);
-  return state === 'UP' ? formatAddress(instance) : `${formatAddress(instance)} ${state}`;
+  const text = state === 'UP' ? formatAddress(instance) : `${formatAddress(instance)} ${state}`;
+  const health = summarizeHealth(instance);
+  return health === '' ? text : `${text}, ${health}`;
 }
 
 /** Describes the differences between two versions of an instance, most significant first. */
@@ -132,6 +135,8 @@ export function describeChange(oldInstance: Instance | undefined, newInstance: I
   const parts: string[] = [];
   if (getDisplayState(oldInstance) !== getDisplayState(newInstance))
     parts.push(getDisplayState(newInstance));
+  if (summarizeHealth(oldInstance) !== summarizeHealth(newInstance))
+    parts.push(summarizeHealth(newInstance) || 'checks passing');
   if (formatAddress(oldInstance) !== formatAddress(newInstance))
     parts.push(formatAddress(newInstance));
   if (oldInstance.weight !== newInstance.weight) parts.push(`weight ${newInstance.weight}`);

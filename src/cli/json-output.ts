@@ -36,7 +36,20 @@ export function toInstanceJson(instance: api.Instance) {
     pickRegistrationFields(instance);
   const addressFields = { id, sequence, address, port, protocol, url };
   const json = { ...addressFields, weight, zone, tags, state, revision, ports, ...otherFields };
-  return suspect ? { ...json, suspect } : json;
+  return { ...json, ...(suspect && { suspect }), ...toHealthJson(instance) };
+}
+
+/** Converts an instance's checks and maintenance mode. Each is omitted if the instance has none. */
+function toHealthJson({ checks, maintenance }: api.Instance) {
+  const toCheckJson = (check: api.HealthCheck) => ({
+    ...pick(check, 'id', 'kind', 'status', 'output'),
+    timedOut: check.timedOut === true,
+    sinceTime: toIsoTime(check.since),
+  });
+  return {
+    ...(checks && { checks: checks.map(toCheckJson) }),
+    ...(maintenance && { maintenance }),
+  };
 }
 
 /**
@@ -141,6 +154,16 @@ function getEventDetails(event: TimelineEvent): object {
   if (event.type === 'log') {
     const { members, event: name, count, until } = event;
     return { members, event: name, count, until: toIsoTime(until) };
+  }
+  if (event.type === 'health') {
+    const { id, check, firstTime } = event;
+    return {
+      ...pick(event, 'revision', 'count', 'service'),
+      id: id || null,
+      check: check || null,
+      ...pick(event, 'status', 'output'),
+      firstTime: toIsoTime(firstTime),
+    };
   }
   if (event.type === 'leader') {
     const { leader, term, leaderlessMs, members } = event;

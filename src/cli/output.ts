@@ -54,6 +54,7 @@ const EVENT_STYLES: Readonly<Record<string, Style>> = {
   leave: 'red',
   joined: 'green',
   lost: 'red',
+  health: 'yellow',
   warning: 'yellow',
   error: 'red',
   leader: 'cyan',

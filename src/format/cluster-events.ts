@@ -9,13 +9,16 @@ import type {
   BulkChangeEvent,
   ClusterEvent,
   CommonAttribute,
+  HealthChangeEvent,
   Instance,
   LeaderEvent,
   LogLineEvent,
   MemberEvents,
 } from '../client/index.js';
 import { unreachable } from '../lib/assert.js';
+import { getHealthEventKey } from '../model/cluster-events.js';
 import { describeSession } from './addresses-and-ids.js';
+import { toOneLine } from './instance-health.js';
 import { count, describeDuration } from './units.js';
 
 /** The start of a member's process. */
@@ -58,6 +61,7 @@ export interface AnnotatedLeaderEvent extends LeaderEvent {
 
 export type TimelineEvent =
   | AnnotatedBulkChange
+  | HealthChangeEvent
   | AnnotatedLeaderEvent
   | MergedLogEvent
   | StartEvent
@@ -81,6 +85,7 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
   const logEvents = mergeLogEvents(members);
   const timeline = [
     ...mergeBulkChanges(members),
+    ...mergeHealthEvents(members),
     ...mergeLeaderEvents(members, since),
     ...logEvents,
     ...starts,
@@ -134,6 +139,25 @@ export function mergeBulkChanges(members: readonly MemberEvents[]): BulkChangeEv
     if (!isDuplicate) distinctChanges.push(candidate);
   }
   return distinctChanges.map(({ bulkChange }) => bulkChange);
+}
+
+/**
+ * Deduplicates the changes of health that several members report. Of overlapping reports for one
+ * check it keeps the most recent, and then the most complete.
+ */
+function mergeHealthEvents(members: readonly MemberEvents[]): HealthChangeEvent[] {
+  const reports = members.flatMap(({ events }) =>
+    events.filter((event) => event.type === 'health'),
+  );
+  const distinct: HealthChangeEvent[] = [];
+  for (const report of reports.sort((a, b) => b.revision - a.revision || b.count - a.count)) {
+    const key = getHealthEventKey(report);
+    const isDuplicate = distinct.some(
+      (later) => later.firstTime <= report.time && getHealthEventKey(later) === key,
+    );
+    if (!isDuplicate) distinct.push(report);
+  }
+  return distinct.reverse();
 }
 
 type ReportedBulkChange = { readonly bulkChange: BulkChangeEvent };
@@ -256,7 +280,7 @@ function annotateLeaderEvent(
 }
 
 function isBulkChange(event: ClusterEvent): event is BulkChangeEvent {
-  return event.type !== 'leader' && event.type !== 'log';
+  return event.type !== 'leader' && event.type !== 'log' && event.type !== 'health';
 }
 
 function isLeader(event: ClusterEvent): event is LeaderEvent {
@@ -289,6 +313,8 @@ export function describeEvent(event: TimelineEvent): string {
       return describeLogEvent(event);
     case 'leader':
       return describeLeader(event);
+    case 'health':
+      return describeHealthEvent(event);
     case 'joined':
     case 'lost':
     case 'left':
@@ -298,6 +324,19 @@ export function describeEvent(event: TimelineEvent): string {
     default:
       return unreachable(event);
   }
+}
+
+function describeHealthEvent(event: HealthChangeEvent): string {
+  const { service, id, check, status, output } = event;
+  const changes = `${count(event.count, 'change')}${describeSpan(event.time - event.firstTime)}`;
+  const withOutput = (text: string) => (output === '' ? text : `${text}: ${toOneLine(output)}`);
+  if (id === '') return withOutput(`${service}: other checks (${changes})`);
+  const repeats = event.count > 1 ? ` (${changes})` : '';
+  const isPassing = status === 'passing';
+  if (check === '')
+    return withOutput(`${service}/${id}: maintenance ${isPassing ? 'ended' : 'began'}${repeats}`);
+  const text = `${service}/${id}: check ${check} is ${status}${repeats}`;
+  return withOutput(isPassing && output !== '' ? `${text}, after` : text);
 }
 
 function describeLogEvent({ members, text, count: times, time, until }: MergedLogEvent): string {

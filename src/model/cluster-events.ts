@@ -4,6 +4,7 @@
  */
 
 import type { DepartureReason } from './audit-records.js';
+import type { CheckStatus } from './health-check.js';
 import type { Revision } from './id-types.js';
 import type { LogLine } from './log-buffer.js';
 
@@ -74,6 +75,30 @@ export interface BulkChangeEvent {
   readonly isPartial: boolean;
 }
 
+/**
+ * A change of one health check or of an instance's maintenance mode. Changes in quick succession
+ * are merged, so a flapping check is one event.
+ */
+export interface HealthChangeEvent {
+  readonly type: 'health';
+  /** Time of the latest change, in Unix milliseconds by the leader's clock. */
+  readonly time: number;
+  readonly firstTime: number;
+  /** Revision of the latest change. */
+  readonly revision: Revision;
+  /** The number of merged changes. */
+  readonly count: number;
+  readonly service: string;
+  /** Empty if the event sums the changes of a service that already has several such events. */
+  readonly id: string;
+  /** The check's ID. Empty for maintenance mode, and if `id` is empty. */
+  readonly check: string;
+  /** The latest status. Maintenance mode is critical while it lasts. */
+  readonly status: CheckStatus;
+  /** The start of the latest output that was not passing, or of the reason for the maintenance. */
+  readonly output: string;
+}
+
 /** A warning or error from this member's log. */
 export interface LogLineEvent extends LogLine {
   readonly type: 'log';
@@ -90,13 +115,22 @@ export interface LeaderEvent {
   readonly leaderlessMs: number;
 }
 
+/** Returns a key that is equal for events of the same check of the same instance. */
+export function getHealthEventKey({
+  service,
+  id,
+  check,
+}: Pick<HealthChangeEvent, 'service' | 'id' | 'check'>): string {
+  return `${service}/${id}/${check}`;
+}
+
 /** A cluster event as observed by one member. */
-export type ClusterEvent = BulkChangeEvent | LeaderEvent | LogLineEvent;
+export type ClusterEvent = BulkChangeEvent | HealthChangeEvent | LeaderEvent | LogLineEvent;
 
 /** The recent cluster events that one member knows of. */
 export interface RecentEvents {
   /** The time since which this member has observed all events itself. */
   readonly since: number;
   /** The events, oldest first. */
-  readonly events: readonly (BulkChangeEvent | LeaderEvent)[];
+  readonly events: readonly (BulkChangeEvent | HealthChangeEvent | LeaderEvent)[];
 }

@@ -179,6 +179,10 @@ export interface InstanceRow
     readonly actor: string;
     readonly reason: string;
   };
+  /** A short description of the most severe failing check or of maintenance mode, if any. */
+  readonly health?: string;
+  /** Maintenance mode and all failing checks, each with the start of its output. */
+  readonly failures?: readonly string[];
   readonly calls?: CallStatsSummary;
 }
 

@@ -6,6 +6,7 @@ import type {
   CommonAttribute,
   LogLineEvent,
 } from '../model/cluster-events.js';
+import type { CheckStatus } from '../model/health-check.js';
 import { asRevision } from '../model/id-types.js';
 
 /**
@@ -17,6 +18,7 @@ export function decodeClusterEvent({
   bulkChange,
   leader,
   log,
+  health,
 }: wire.ClusterEvent): ClusterEvent[] {
   if (log !== undefined) {
     const { event, text } = log;
@@ -26,7 +28,15 @@ export function decodeClusterEvent({
     const { term, leaderlessMs } = leader;
     return [{ type: 'leader', time, term, leader: leader.leader, leaderlessMs }];
   }
+  if (health !== undefined) return [decodeHealthChangeEvent(time, health)];
   return bulkChange === undefined ? [] : [decodeBulkChangeEvent(time, bulkChange)];
+}
+
+function decodeHealthChangeEvent(time: number, message: wire.HealthChangeEvent): ClusterEvent {
+  const { firstTime, count, service, id, check, output } = message;
+  const revision = asRevision(message.revision);
+  const status = message.status as CheckStatus;
+  return { type: 'health', time, firstTime, revision, count, service, id, check, status, output };
 }
 
 function decodeBulkChangeEvent(time: number, bulkChange: wire.BulkChangeEvent): ClusterEvent {

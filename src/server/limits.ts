@@ -142,6 +142,11 @@ export const SLICE_MS_MAX = 10;
  */
 export const BULK_CHANGE_EVENTS_MAX = 1_000;
 /**
+ * Maximum number of health events that a member retains. They are stored apart from other events,
+ * and fill at most half of a page of the web UI.
+ */
+export const HEALTH_EVENTS_MAX = 100;
+/**
  * Maximum number of deregistered instances for which a member remembers the event in which they
  * left (about 100 bytes each). At least the most recent half of this number is always retained.
  */

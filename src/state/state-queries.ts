@@ -8,6 +8,7 @@ import { decodeSettings } from '../codec/service-settings.js';
 import type { ExpiringToken } from '../model/access.js';
 import type { Departure, NodeVersion } from '../model/audit-records.js';
 import type { TreeEvent } from '../model/event.js';
+import type { InstanceHealth } from '../model/health-check.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../model/limits.js';
 import { toNamespaceName } from '../model/namespace.js';
@@ -155,6 +156,11 @@ export class TreeView {
   *managedNodes(): Iterable<TreeNode> {
     for (const { row } of this.state.extensions.records())
       if (row.extension.owner !== undefined) yield this.get(row.path)!;
+  }
+
+  /** Yields the path and the health of every instance that has an extension. */
+  *instanceHealth(): Iterable<readonly [string, InstanceHealth]> {
+    for (const { row } of this.state.extensions.records()) yield [row.path, row.extension.health];
   }
 
   /** Returns the reason if the host is in maintenance mode. */

@@ -19,6 +19,7 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   delete: 'gone',
   suspect: 'suspect',
   drain: 'draining',
+  health: 'risk',
   change: 'edit',
   settings: 'edit',
   access: 'edit',

@@ -209,6 +209,11 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
             <Icon name="next" />
           </button>
           {row.override && <OverrideNote override={row.override} />}
+          {row.health && !isRemoved && (
+            <p class="health-note">
+              <bdi>{row.health}</bdi>
+            </p>
+          )}
         </th>
         <td class="wide code">{`${address}:${port}`}</td>
         <td class="wide">{zone}</td>
@@ -292,6 +297,9 @@ function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly vi
           name="Session"
           text={session === 0 ? 'none (static registration)' : `0x${session.toString(16)}`}
         />
+        {row.failures?.map((text) => (
+          <DetailItem key={text} name="Health" text={text} />
+        ))}
         {otherTags.map(([name, text]) => (
           <DetailItem key={name} name={name} text={text} />
         ))}

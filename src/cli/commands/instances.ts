@@ -7,13 +7,14 @@ import { route } from '../../catalog/routing.js';
 import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
 import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
+import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
 import { count } from '../../format/units.js';
 import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
 import { toInstanceJson } from '../json-output.js';
-import { parseName } from '../option-parsers.js';
+import { type Output, parseName } from '../option-parsers.js';
 import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
 import { formatVersionTag, readSettings } from '../service-settings.js';
 
@@ -77,6 +78,21 @@ export function withSplitColumn(split: Split, instances: readonly Instance[]): L
   };
 }
 
+/** Adds a HEALTH column if any instance has a failing check or is in maintenance mode. */
+function withHealthColumn(
+  listing: Listing<Instance>,
+  instances: readonly Instance[],
+  output: Output,
+): Listing<Instance> {
+  if (instances.every((instance) => summarizeHealth(instance) === '')) return listing;
+  if (output === 'wide') {
+    const value = (row: Instance) => describeHealthFailures(row).join('; ');
+    return { ...listing, wide: [...WIDE_COLUMNS, { title: 'HEALTH', value }] };
+  }
+  const column = { title: 'HEALTH', value: summarizeHealth, isText: true } as const;
+  return { ...listing, columns: [...listing.columns, column] };
+}
+
 export function addInstances(program: Command): void {
   program
     .child('instances', 'list the instances of a service, in the order in which they joined')
@@ -85,7 +101,7 @@ export function addInstances(program: Command): void {
     .quickAction(listInstances)
     .examples([
       ['web', 'a table'],
-      ['web -o wide', 'with tags, named ports, order, revision and URL'],
+      ['web -o wide', 'with tags, named ports, order, revision, URL and full check output'],
       ['web -o name', 'only IDs, for scripts'],
       ['web -o json', 'one JSON array'],
     ]);
@@ -103,11 +119,8 @@ export async function listInstances(
   ]);
   if (instances.length + suspects.length === 0) await warnIfUnknownService(client, service);
   const split = parseSplit(settings);
-  await printRows(
-    instances,
-    output,
-    split === undefined ? LISTING : withSplitColumn(split, instances),
-  );
+  const listing = split === undefined ? LISTING : withSplitColumn(split, instances);
+  await printRows(instances, output, withHealthColumn(listing, instances, output));
   const unservedSuspects = suspects.filter(({ served }) => !served);
   if (unservedSuspects.length === 0) return;
   const whyCommand = `rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;

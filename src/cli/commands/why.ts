@@ -12,6 +12,7 @@ import type {
   MemberEvents,
   OverrideView,
   RememberedSuspect,
+  TreeNode,
 } from '../../client/index.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
@@ -31,10 +32,12 @@ import {
   describeUntil,
 } from '../../format/units.js';
 import { extractHost } from '../../lib/net/address.js';
+import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { callEachMember } from '../cluster-status.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
+import { explainHealth, explainServiceHealth } from '../explain-health.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
@@ -98,8 +101,9 @@ async function explainService(client: Client, service: string, output: Output): 
   const isEmpty = instances.length + departures.length === 0;
   if (isEmpty && !(await client.admin.service(service)).exists)
     throw await serviceNotFoundError(client, service);
-  if (isDataFormat(output)) await printList(listDeparted(serviceState).map(withIsoTime), output);
-  else for (const line of describeDeparted(serviceState, Date.now())) printText(line);
+  if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
+  const lines = [...describeDeparted(serviceState, Date.now()), ...explainServiceHealth(instances)];
+  for (const line of lines) printText(line);
 }
 
 async function explainInstance(client: Client, name: InstanceName, output: Output): Promise<void> {
@@ -163,6 +167,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
   const { current, override, bulkChange, record } = details;
   return [
     describePresence(details, now),
+    ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...(current?.restored === undefined ? [] : [describeRestored(current.restored, now)]),
@@ -191,7 +196,8 @@ function describePresence(
   if (current === undefined) return `${name} is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'static' : `session ${describeSession(session)}`;
-  const sinceText = `for ${describeAge(changedTime, now)} (since ${describeTime(changedTime, now)})`;
+  const since = Math.max(changedTime, ...(instance.checks ?? []).map((check) => check.since));
+  const sinceText = `for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const location = formatAddress(instance);
   const isDrainedByOperator = override?.action === 'drain';
   const state = isDrainedByOperator
@@ -494,7 +500,7 @@ export async function fetchInstanceDetails(
 ): Promise<InstanceDetails> {
   const { service, id } = name;
   const [node, overrides, serviceDepartures, suspect] = await Promise.all([
-    client.get(instancePath(service, id)),
+    readInstanceNode(client, name),
     client.admin.overrides({ service }),
     client.admin.departures(service),
     readSuspect(client, name),
@@ -549,6 +555,19 @@ export async function fetchInstanceDetails(
       ids: [...new Set(serviceDepartures.map((departure) => departure.id))],
     },
   };
+}
+
+/** Reads an instance's node with its health, which only the service's instance list has. */
+async function readInstanceNode(
+  client: Client,
+  { service, id }: InstanceName,
+): Promise<TreeNode | undefined> {
+  const node = await client.get(instancePath(service, id));
+  if (node === undefined) return undefined;
+  const { instances } = await client.instances(service);
+  const { checks = [], maintenance = [], revision } = instances.find((row) => row.id === id) ?? {};
+  if (revision === undefined || checks.length + maintenance.length === 0) return node;
+  return { ...node, extension: toClientExtension({ checks, maintenance, revision }) };
 }
 
 async function readSuspect(

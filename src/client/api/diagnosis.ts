@@ -14,6 +14,7 @@ export type {
   BulkChangeKind,
   ClusterEvent,
   CommonAttribute,
+  HealthChangeEvent,
   LeaderEvent,
   LogLineEvent,
 } from '../../model/cluster-events.js';

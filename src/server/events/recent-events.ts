@@ -1,7 +1,7 @@
 /**
- * Bounded in-memory history of recent cluster events (instances joining or leaving, and leader
- * changes) in the default namespace. After a restart, only deregistrations are restored, from the
- * replicated state; other members still have the remaining events.
+ * Bounded in-memory history of recent cluster events (instances joining or leaving, changes of
+ * health, and leader changes) in the default namespace. After a restart, only deregistrations are
+ * restored, from the replicated state; other members still have the remaining events.
  */
 import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
@@ -32,6 +32,7 @@ import {
   REPLAYED_DEPARTURES_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../limits.js';
+import { HealthEvents } from './health-events.js';
 
 export class RecentEvents {
   readonly departures = new DepartureCounts();
@@ -48,6 +49,7 @@ export class RecentEvents {
    * Further instances may still be added to it.
    */
   readonly #latest = new Map<BulkChangeKind, BulkChange>();
+  readonly #healthEvents = new HealthEvents();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** The highest revision processed so far, whether applied or backfilled. */
   #seenRevision: Revision = NO_INDEX;
@@ -63,6 +65,7 @@ export class RecentEvents {
     if (appliedEntry === undefined) return;
     this.#seenRevision = appliedEntry.revision;
     for (const event of events) {
+      this.#healthEvents.onEvent(event, time);
       if (isSuspectListed(event)) this.#add('suspect', this.#toJoinChange(event, time));
       else if (isJoin(event) || isReclaim(event))
         this.#add('joined', this.#toJoinChange(event, time));
@@ -95,6 +98,7 @@ export class RecentEvents {
       );
     }
     this.#latest.clear();
+    this.#healthEvents.reset(tree.instanceHealth());
     this.#seenRevision = tree.revision;
   }
 
@@ -124,6 +128,7 @@ export class RecentEvents {
     const bulkChanges = [...this.#bulkChanges].filter(({ until }) => until >= from);
     const events = [
       ...bulkChanges.map(({ event }) => event),
+      ...this.#healthEvents.since(from),
       ...[...this.#leaders].filter(({ time }) => time >= from),
     ];
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };

@@ -9,6 +9,7 @@ import {
   type TimelineEvent,
 } from '../../../format/cluster-events.js';
 import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
+import { getHealthEventKey } from '../../../model/cluster-events.js';
 import { NO_INDEX } from '../../../model/id-types.js';
 import type { EventRow, EventsView } from '../../../model/ui-views.js';
 import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
@@ -106,6 +107,7 @@ function getEventKey(event: TimelineEvent): string {
   if (type === 'audit')
     return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
+  if (type === 'health') return `health ${event.firstTime} ${getHealthEventKey(event)}`;
   if (type === 'log') return `log ${time} ${event.event}`;
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
 }
@@ -122,6 +124,7 @@ function getEventRoute(event: TimelineEvent): string {
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
+  if (event.type === 'health') return toServiceRoute(event.service);
   const services = event.commonAttributes.filter(({ name }) => name === 'service');
   const isSingleService = services.length === 1 && services[0]!.count === event.sample;
   const tab = event.type === 'joined' ? '' : '?tab=departures';

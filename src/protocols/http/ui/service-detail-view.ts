@@ -12,6 +12,11 @@ import { getExpectedCount } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import { describeRollout } from '../../../format/instance-counts.js';
+import {
+  describeHealthFailures,
+  shorten,
+  summarizeHealth,
+} from '../../../format/instance-health.js';
 import { RollcallError } from '../../../model/errors.js';
 import { type Instance, isHealthy } from '../../../model/instance.js';
 import type { Rollout } from '../../../model/rollout.js';
@@ -141,9 +146,20 @@ async function toInstanceRows(
       joined: stat?.createTime ?? instance.registeredAt,
       session: stat?.owner ?? 0,
       ...(override && { override: toOverrideRow(override) }),
+      ...toHealthFields(instance),
       ...(calls && { calls }),
     };
   });
+}
+
+/** Bounds the size of a view, which may hold thousands of failing checks. */
+const FAILURE_CHARACTERS_MAX = 300;
+
+function toHealthFields(instance: Instance): Pick<InstanceRow, 'health' | 'failures'> {
+  const failures = describeHealthFailures(instance).map((text) =>
+    shorten(text, FAILURE_CHARACTERS_MAX),
+  );
+  return failures.length === 0 ? {} : { health: summarizeHealth(instance), failures };
 }
 
 function toOverrideRow({ action, until, actor, reason }: NonNullable<Instance['override']>) {

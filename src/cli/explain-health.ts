@@ -1,0 +1,34 @@
+/** Explains failing health checks and maintenance mode, for `rollcall why`. */
+import type { Instance } from '../client/index.js';
+import { listFailingChecks, summarizeHealth, toOneLine } from '../format/instance-health.js';
+import { count, describeAge } from '../format/units.js';
+import { describeInstanceName } from './option-parsers.js';
+
+/** Maximum number of failing instances to list individually. */
+const LISTED_MAX = 10;
+
+/** Returns one sentence for each maintenance mode and each failing check of the instance. */
+export function explainHealth(instance: Instance, now: number): string[] {
+  const ending = (text: string) => (text === '' ? '.' : `: ${toOneLine(text)}`);
+  const maintenance = (instance.maintenance ?? []).map(
+    ({ scope, reason }) =>
+      `${scope === 'host' ? 'Its host' : 'It'} is in maintenance mode${ending(reason)}`,
+  );
+  const checks = listFailingChecks(instance).map(({ id, kind, status, output, since }) => {
+    const effect = status === 'warning' ? ', which does not stop its traffic' : '';
+    const age = describeAge(since, now);
+    return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${ending(output)}`;
+  });
+  return [...maintenance, ...checks];
+}
+
+/** Lists the instances of a service that have a failing check or are in maintenance mode. */
+export function explainServiceHealth(instances: readonly Instance[]): string[] {
+  const failing = instances.filter((instance) => summarizeHealth(instance) !== '');
+  const lines = failing
+    .slice(0, LISTED_MAX)
+    .map((row) => `${describeInstanceName(row)} is ${row.state}, ${summarizeHealth(row)}`);
+  if (failing.length <= LISTED_MAX) return lines;
+  const others = count(failing.length - LISTED_MAX, 'other');
+  return [...lines, `For ${others}, see \`rollcall instances ${failing[0]!.service}\`.`];
+}

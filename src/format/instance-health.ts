@@ -1,0 +1,48 @@
+/**
+ * Formats an instance's failing checks and maintenance mode. Check output is untrusted, so the
+ * caller must escape the text for its medium.
+ */
+import type { HealthCheck } from '../model/health-check.js';
+import type { Instance } from '../model/instance.js';
+
+type Health = Pick<Instance, 'checks' | 'maintenance'>;
+
+const SUMMARY_CHARACTERS_MAX = 60;
+
+/** Returns the checks that are not passing, critical ones first. */
+export function listFailingChecks({ checks = [] }: Health): HealthCheck[] {
+  return ['critical', 'warning'].flatMap((wanted) =>
+    checks.filter(({ status }) => status === wanted),
+  );
+}
+
+/** Describes maintenance mode and each failing check in one line, the most severe first. */
+export function describeHealthFailures(health: Health): string[] {
+  const join = (label: string, text: string) => (text === '' ? label : `${label}: ${text}`);
+  return [
+    ...(health.maintenance ?? []).map(({ scope, reason }) =>
+      join(scope === 'host' ? 'host maintenance' : 'maintenance', toOneLine(reason)),
+    ),
+    ...listFailingChecks(health).map(({ id, status, output }) =>
+      join(`${id} ${status}`, toOneLine(output)),
+    ),
+  ];
+}
+
+/** Describes the most severe failure briefly, for a table. Empty if nothing fails. */
+export function summarizeHealth(health: Health): string {
+  const [first = '', ...others] = describeHealthFailures(health);
+  const text = shorten(first, SUMMARY_CHARACTERS_MAX);
+  return others.length === 0 ? text : `${text} (+${others.length} more)`;
+}
+
+/** Shortens a text to at most `max` characters, ending it with an ellipsis if it was longer. */
+export function shorten(text: string, max: number): string {
+  const characters = [...text];
+  return characters.length > max ? `${characters.slice(0, max - 1).join('')}…` : text;
+}
+
+/** Replaces each run of white space, including line breaks, with one space. */
+export function toOneLine(text: string): string {
+  return text.replace(/\s+/g, ' ').trim();
+}
