@@ -19,6 +19,7 @@ import type { Delivery, Request } from '../../../src/server/member-api.js';
 import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
 import { create, register, remove, secretHash, set } from '../../support/state/driver.js';
+import { registerManaged } from '../../support/state/managed-instances.js';
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 const MIB = 1024 * 1024;
@@ -273,7 +274,7 @@ test('every member metric changes when the quantity that it measures changes', a
   const writer = new InProcessClient(follower!);
   await writer.writeAll(create('/a'), create('/t', { nodeKind: 'ttl', ttlMs: 300 }));
   await writer.writeAll(register('web', 'a', { isStatic: true }));
-  await writer.writeAll(setExpectedInstances(3));
+  await writer.writeAll(setExpectedInstances(3), registerManaged('m', {}, ['first', 'second']));
   reportCalls(writer);
   const slow = await watch(follower!, writer);
   await until(async () => {
@@ -309,6 +310,12 @@ test('every member metric changes when the quantity that it measures changes', a
     );
     return expiryCounts.every((count) => count >= 1) && history.getMax('rollcall_reaps_total') >= 1;
   }, 'three sessions have ended and one node is reaped');
+  await writer.writeAll(registerManaged('n', { ttlMs: 300 }));
+  await until(async () => {
+    await history.scrape(members);
+    return history.getMax('rollcall_health_checks{service="web",status="critical"}') === 3;
+  }, 'three checks have timed out');
+  expect(history.getMax('rollcall_check_expiries_total{action="timeout"}')).toBe(3);
   expect(history.getMax('rollcall_connections')).toBe(MAX_CONNECTIONS);
   expect(history.getMax('rollcall_connections_refused_total')).toBeGreaterThan(0);
   expect(history.getMax('rollcall_watches_lagging')).toBeGreaterThan(0);

@@ -8,7 +8,13 @@ import {
 import type { CheckHeartbeatRequest } from '../../../src/server/member-api.js';
 import type { Core } from '../../../src/server/member-core.js';
 import { remove } from '../../support/state/driver.js';
-import { CHECK_ID, describeChecks, OWNER, registerManaged, TTL_MS } from './managed-fixture.js';
+import {
+  CHECK_ID,
+  describeChecks,
+  OWNER,
+  registerManaged,
+  TTL_MS,
+} from '../../support/state/managed-instances.js';
 import { SingleMemberCluster } from './support.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 

@@ -21,7 +21,7 @@ import {
   registerManaged,
   reportCheck,
   TTL_MS,
-} from './managed-fixture.js';
+} from '../../support/state/managed-instances.js';
 import { OTHER, SELF } from './support.js';
 
 const TICK_MS = 100;

@@ -5,7 +5,7 @@ import type { CheckDefinition, CheckResult } from '../../../src/model/health-che
 import type { ReportCheck } from '../../../src/model/health-commands.js';
 import { NO_INDEX } from '../../../src/model/id-types.js';
 import type { Tree } from '../../../src/state/state-machine.js';
-import { register } from '../../support/state/driver.js';
+import { register } from './driver.js';
 
 export const TTL_MS = 2_000;
 export const CHECK_ID = 'ttl';
