@@ -3,16 +3,12 @@
  * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
  * leader restarts the session timers.
  */
-import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
 import { withLocalClient } from '../../../../src/api/local-client.js';
 import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
 import { encodeSettings } from '../../../../src/codec/service-settings.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
-import { createProcessTime } from '../../clock.js';
 import type { Fleet, SimCluster, SimProgram } from '../../interfaces.js';
-import type { Boot, SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
-import { THROWING_LOGGER } from '../net/listener.js';
+import { type CallMember, createMemberCaller } from './member-calls.js';
 import { INTERNAL_CALLER, type MemberCall, TtlServer, type TtlServerOptions } from './server.js';
 
 const TTL_MS = 2_000;
@@ -27,29 +23,8 @@ const OUTAGE_MS = TTL_MS + 1_100;
 const STAGGER_MS = 500;
 const SETTINGS_RETRY_MS = 400;
 
-/** Calls a random member from within its process, as its own prober does. */
-type CallMember = (random: SeededRandom, call: MemberCall) => void;
-
 export function createOutageFleet(cluster: SimCluster): Fleet {
-  const { world } = cluster;
-  const boots = new Map<SimMember, Boot>();
-  const trackBoots = (sim: SimMember): void => sim.onServing((boot) => void boots.set(sim, boot));
-  cluster.members.forEach(trackBoots);
-  cluster.onReplaced(() => cluster.members.forEach(trackBoots));
-  cluster.onAdded(trackBoots);
-  const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-  const callMember: CallMember = (random, call) => {
-    const boot = boots.get(random.pick(cluster.members));
-    boot?.process.run(() => {
-      const deps = createProcessTime(boot.process, clock);
-      call(
-        { service: boot.member, deps, onFault: createFaultHandler(THROWING_LOGGER) },
-        boot,
-      ).catch((error) => {
-        if (!isRollcallError(error)) throw error;
-      });
-    });
-  };
+  const callMember = createMemberCaller(cluster);
   let services = 0;
   return {
     name: 'outages',
