@@ -1,20 +1,21 @@
 /** Runs a range of simulator seeds as one test. Test files that use it run in parallel. */
 import { expect, test } from 'vitest';
-import { RUN, runSeed } from './run.js';
+import { formatReplayCommand, RUN, runSeed, type Scenario } from './run.js';
 
 /** Minimum average number of log entries per seed, so that runs that do nothing cannot pass. */
 const ENTRIES_MIN = 50;
 const VIOLATIONS_PRINTED_MAX = 5;
 
-export function testSeeds(seeds: readonly number[], name: string): void {
+export function testSeeds(seeds: readonly number[], name: string, scenario?: Scenario): void {
   test(`${name} violate no guarantee in the simulator`, { timeout: 600_000 }, async () => {
     const failures: string[] = [];
     let entries = 0;
     for (const seed of seeds) {
-      const { problems, revision } = await runSeed({ seed, ...RUN });
+      const { problems, revision } = await runSeed({ seed, scenario, ...RUN });
       entries += revision;
       const summary = problems.slice(0, VIOLATIONS_PRINTED_MAX).join('\n  ');
-      if (problems.length > 0) failures.push(`npm run simulate -- --seed ${seed}\n  ${summary}`);
+      if (problems.length > 0)
+        failures.push(`${formatReplayCommand(seed, scenario)}\n  ${summary}`);
     }
     expect(failures.join('\n')).toBe('');
     expect(entries).toBeGreaterThanOrEqual(seeds.length * ENTRIES_MIN);
@@ -30,7 +31,7 @@ export function testDeterminism(seeds: readonly number[]): void {
       const firstRun = await runSeed({ seed, ...RUN });
       const secondRun = await runSeed({ seed, ...RUN });
       expect([seed, secondRun]).toEqual([seed, firstRun]);
-      expect(firstRun.problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
+      expect(firstRun.problems, formatReplayCommand(seed)).toEqual([]);
     }
   });
 }

@@ -8,6 +8,7 @@ import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
 import { listEras, STEP_CHECKS } from './checkers/steps.js';
 import { FLEETS } from './clients/index.js';
+import { createManagedFleet } from './clients/managed/fleet.js';
 import { clientNetOf } from './clients/net/client-net.js';
 import { createClientFaults } from './clients/net/nemesis.js';
 import { Cluster } from './cluster.js';
@@ -16,7 +17,7 @@ import type { Fleet, Nemesis, StepCheck } from './interfaces.js';
 import { OverloadScenario } from './overload.js';
 import { Population } from './population.js';
 import type { SimMember } from './sim-member.js';
-import { drawSwarm, type Swarm } from './swarm.js';
+import { drawCheckSwarm, drawSwarm, type Swarm } from './swarm.js';
 import { Trace, traceHistory } from './trace.js';
 import { World } from './world.js';
 
@@ -30,8 +31,12 @@ export interface RunResult {
   readonly counts: ReadonlyMap<string, number>;
 }
 
+/** Selects other clients than the default ones. `checks`: managed instances with TTL checks. */
+export type Scenario = 'checks';
+
 export interface RunOptions {
   readonly seed: number;
+  readonly scenario?: Scenario | undefined;
   readonly faultyMs: number;
   readonly healedMs: number;
 }
@@ -67,6 +72,12 @@ const OVERLOAD_PHASE_MS = 12_000;
 const REPLACEMENT_GAP_MS_MAX = 4_000;
 const START_STAGGER_MS_MAX = 600;
 
+/** Returns the command that runs a seed again. */
+export function formatReplayCommand(seed: number, scenario?: Scenario): string {
+  const scenarioFlag = scenario === undefined ? '' : ` --scenario ${scenario}`;
+  return `npm run simulate -- --seed ${seed}${scenarioFlag}`;
+}
+
 export async function runSeed(options: RunOptions): Promise<RunResult> {
   return new Simulation(options).run();
 }
@@ -88,13 +99,15 @@ class Simulation {
 
   constructor(options: RunOptions) {
     const world = new World(options.seed);
-    const swarm = drawSwarm(world);
+    const hasChecks = options.scenario === 'checks';
+    const swarm = hasChecks ? drawCheckSwarm(world) : drawSwarm(world);
+    const fleets = hasChecks ? [createManagedFleet] : FLEETS;
     const cluster = new Cluster(world, swarm);
     this.#options = options;
     this.#swarm = swarm;
     this.#world = world;
     this.#cluster = cluster;
-    this.#fleets = FLEETS.map((create, i) => create(cluster, world.stream(`fleet ${i}`)));
+    this.#fleets = fleets.map((create, i) => create(cluster, world.stream(`fleet ${i}`)));
     this.#populations = this.#fleets.flatMap((fleet) => {
       const config = swarm.clients.get(fleet.name);
       return config === undefined ? [] : [new Population(cluster, fleet, config)];
@@ -185,6 +198,7 @@ class Simulation {
     for (const check of this.#checks) check.final(healedAtMs);
     for (const { programs } of this.#populations)
       for (const program of programs) for (const text of program.problems()) problem(text);
+    if (this.#options.scenario === 'checks') return;
     const eras = listEras(this.#cluster);
     const fullHistory = recorder.history(eras.at(-1)!.truth, healedAtMs);
     traceHistory(this.#world, fullHistory);

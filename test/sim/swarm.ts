@@ -89,6 +89,17 @@ export function drawSwarm(world: World): Swarm {
   };
 }
 
+/**
+ * Draws the parameters of the `checks` scenario, in which all clients are managed instances. They
+ * have a scenario of their own, because the reference model of the history checkers covers nodes
+ * and sessions only.
+ */
+export function drawCheckSwarm(world: World): Swarm {
+  const managed = { concurrent: 6, max: 30, deathPercent: 10 };
+  const clients = new Map([['managed', managed]]);
+  return { ...drawSwarm(world), clients, isReplaced: false, hasOverloadPhase: false };
+}
+
 /** Each of these scenarios is enabled for one in this many seeds. */
 const REPLACED_ONE_IN = 10;
 const MEMBER_CHANGES_ONE_IN = 4;

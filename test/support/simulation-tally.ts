@@ -2,9 +2,10 @@
  * Aggregates the results of many simulation runs: counts them as they finish, prints progress
  * periodically, and prints a summary at the end.
  */
-import type { RunResult } from '../sim/run.js';
+import { formatReplayCommand, type RunResult, type Scenario } from '../sim/run.js';
 
 export interface SimulationPlan {
+  readonly scenario?: Scenario;
   readonly first: number;
   readonly seeds: number;
   readonly minutes?: number;
@@ -69,7 +70,8 @@ export class SimulationTally {
       printLine(`${String(count).padStart(12)}  ${counterName}`);
     if (this.failures === 0) return printLine('all invariants held');
     printLine(`${this.failures} seeds violated an invariant:`);
-    for (const seed of this.#failedSeeds) printLine(`  ${formatReplayCommand(seed)}`);
+    for (const seed of this.#failedSeeds)
+      printLine(`  ${formatReplayCommand(seed, this.#plan.scenario)}`);
   }
 
   #fail({ seed, problems }: SeedResult): void {
@@ -77,7 +79,7 @@ export class SimulationTally {
     this.#failedSeeds.push(seed);
     printLine(`seed ${seed} violates an invariant:`);
     for (const violation of problems.slice(0, PRINTED_VIOLATIONS_MAX)) printLine(`  ${violation}`);
-    printLine(`  reproduce: ${formatReplayCommand(seed)}`);
+    printLine(`  reproduce: ${formatReplayCommand(seed, this.#plan.scenario)}`);
   }
 
   #rate(): string {
@@ -87,10 +89,6 @@ export class SimulationTally {
   #seconds(): number {
     return (performance.now() - this.#startedAtMs) / 1_000;
   }
-}
-
-function formatReplayCommand(seed: number): string {
-  return `npm run simulate -- --seed ${seed}`;
 }
 
 function printLine(line: string): void {

@@ -1,7 +1,8 @@
 /**
  * Mutation testing for the simulator: proves that it finds bugs. Plants each bug from a list into a
  * copy of the build, one at a time, and runs seeds from 1 upwards until a guarantee is violated. A
- * bug that names a Raft model-checking scenario (`world`) is searched for there instead.
+ * bug that names a Raft model-checking scenario (`world`) is searched for there instead. A
+ * bug that names a simulator `scenario` runs the seeds of that scenario.
  *
  * Pass bug names to plant only those. `--jobs J` sets the parallelism (default: all cores). Exits
  * with code 1 if a bug is not found within its seeds, or if the unmodified build violates a
@@ -42,9 +43,10 @@ function readPlantedBugs(names) {
  * Runs the seeds in order. Resolves with the first seed that violates a guarantee and its
  * violations, or undefined if none does.
  */
-function firstViolation(build, seeds) {
+function firstViolation(build, seeds, scenario) {
   const program = programPath(build, 'first-violation.js');
-  const child = spawn(process.execPath, [program, JSON.stringify(seeds)], {
+  const args = [JSON.stringify(seeds), ...(scenario === undefined ? [] : [scenario])];
+  const child = spawn(process.execPath, [program, ...args], {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   return new Promise((resolve, reject) => {
@@ -101,7 +103,7 @@ async function plant({ worlds, simulator }, bug) {
     for (const edit of bug.edits) applyPatch(build, { name: bug.name, ...edit });
     const seeds = Array.from({ length: bug.seedsMax ?? 0 }, (_, i) => 1 + i);
     const found = await (bug.world === undefined
-      ? firstViolation(build, seeds)
+      ? firstViolation(build, seeds, bug.scenario)
       : modelCheck(build, bug.world));
     report(bug, found);
     return { bug, found: isStalePatch(found) ? undefined : found };
@@ -140,6 +142,19 @@ async function inParallel(tasks, jobs) {
   return results;
 }
 
+/** Runs the seeds that found a bug on the unmodified build, and resolves with the first violation. */
+async function findBaselineViolation(build, found) {
+  for (const scenario of new Set(found.map(({ bug }) => bug.scenario))) {
+    const detectingSeeds = found
+      .filter(({ bug }) => bug.scenario === scenario)
+      .flatMap((result) => result.found.seed ?? []);
+    const seeds = [...new Set(detectingSeeds)].sort((a, b) => a - b);
+    const violation = await firstViolation(build, seeds, scenario);
+    if (violation !== undefined) return violation;
+  }
+  return undefined;
+}
+
 async function main() {
   const { values, positionals } = parseArgs({
     options: { jobs: { type: 'string' } },
@@ -156,9 +171,7 @@ async function main() {
     jobs,
   );
   const found = results.filter((result) => result.found !== undefined);
-  const detectingSeeds = found.flatMap((result) => result.found.seed ?? []);
-  const seeds = [...new Set(detectingSeeds)].sort((a, b) => a - b);
-  const baselineViolation = await firstViolation(builds.simulator, seeds);
+  const baselineViolation = await findBaselineViolation(builds.simulator, found);
   discard(builds.simulator);
   process.stdout.write(`${found.length} of ${bugs.length} planted bugs found\n`);
   if (baselineViolation !== undefined)

@@ -14,6 +14,8 @@ Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates 
   --seeds N     number of seeds to run (default: 1000)
   --first S     first seed (default: derived from the clock)
   --jobs J      number of parallel runs (default: all cores)
+  --scenario checks
+                run managed instances with health checks instead of the default clients
   --seed S      run one seed twice and compare the runs; set SIM_SHOW=1 to print member logs
 `;
 
@@ -25,11 +27,13 @@ function readNumber(text, name) {
 }
 
 function readOptions() {
-  const names = ['seed', 'seeds', 'first', 'minutes', 'jobs'];
+  const names = ['seed', 'seeds', 'first', 'minutes', 'jobs', 'scenario'];
   const options = Object.fromEntries(names.map((name) => [name, { type: 'string' }]));
   const { values } = parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } });
-  const { help, ...flagValues } = values;
+  const { help, scenario, ...flagValues } = values;
   if (help) return undefined;
+  if (scenario !== undefined && scenario !== 'checks')
+    throw new Error(`--scenario must be "checks", got "${scenario}"`);
   const numbers = Object.entries(flagValues).map(([name, text]) => [name, readNumber(text, name)]);
   const {
     seed,
@@ -38,9 +42,16 @@ function readOptions() {
     minutes,
     jobs = availableParallelism(),
   } = Object.fromEntries(numbers);
-  if (seed !== undefined && minutes === undefined && seeds === undefined) return { twice: seed };
+  if (seed !== undefined && minutes === undefined && seeds === undefined)
+    return { twice: seed, scenario };
   const firstSeed = first ?? seed ?? (Math.floor(Date.now() / 1_000) % 1_000_000) * 1_000 + 1;
-  return { first: firstSeed, seeds: seeds ?? (minutes ? SEEDS_MAX : 1_000), minutes, jobs };
+  return {
+    first: firstSeed,
+    seeds: seeds ?? (minutes ? SEEDS_MAX : 1_000),
+    minutes,
+    jobs,
+    scenario,
+  };
 }
 
 function run(args) {

@@ -8,4 +8,5 @@ import { freshSeed } from '../../tiers.mjs';
 const firstSeed = freshSeed();
 
 testSeeds(range(firstSeed, 10), `10 fresh seeds from ${firstSeed}`);
+testSeeds(range(firstSeed, 5), `5 fresh seeds with managed instances from ${firstSeed}`, 'checks');
 testDeterminism(range(firstSeed + 10, 2));

@@ -3,8 +3,8 @@
  * periodic progress, each failure immediately with a command to reproduce it, and a final summary.
  * Started by `npm run simulate`.
  */
-import { isMainThread, parentPort, Worker } from 'node:worker_threads';
-import { RUN, type RunResult, runSeed } from '../../sim/run.js';
+import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import { RUN, type RunResult, runSeed, type Scenario } from '../../sim/run.js';
 import { type SimulationPlan, SimulationTally } from '../simulation-tally.js';
 
 const PROGRESS_MS = 10_000;
@@ -22,15 +22,18 @@ async function serveSeeds(): Promise<void> {
   const port = parentPort!;
   port.on('message', async (seed: number | undefined) => {
     if (seed === undefined) port.close();
-    else port.postMessage(await simulateSeed(seed));
+    else port.postMessage(await simulateSeed(seed, workerData));
   });
   port.postMessage(undefined);
 }
 
 /** Runs one seed. An exception is reported as an invariant violation. */
-async function simulateSeed(seed: number): Promise<RunResult & { readonly seed: number }> {
+async function simulateSeed(
+  seed: number,
+  scenario?: Scenario,
+): Promise<RunResult & { readonly seed: number }> {
   try {
-    return { seed, ...(await runSeed({ seed, ...RUN })) };
+    return { seed, ...(await runSeed({ seed, scenario, ...RUN })) };
   } catch (error) {
     const problems = [error instanceof Error ? String(error.stack) : String(error)];
     const emptyStats = { traceHash: 0, events: 0, revision: 0, operations: 0, virtualMs: 0 };
@@ -46,15 +49,18 @@ async function coordinateWorkers(options: SimulationPlan): Promise<number> {
   const tally = new SimulationTally(options);
   const timer = setInterval(() => tally.printProgress(), PROGRESS_MS);
   const jobs = Math.min(options.jobs, options.seeds);
-  await Promise.all(Array.from({ length: jobs }, () => runWorker(tally)));
+  await Promise.all(Array.from({ length: jobs }, () => runWorker(tally, options.scenario)));
   clearInterval(timer);
   tally.printSummary();
   return tally.failures;
 }
 
-function runWorker(tally: SimulationTally): Promise<void> {
+function runWorker(tally: SimulationTally, scenario?: Scenario): Promise<void> {
   return new Promise((resolve, reject) => {
-    const worker = new Worker(new URL(import.meta.url), { resourceLimits: WORKER_HEAP_LIMITS });
+    const worker = new Worker(new URL(import.meta.url), {
+      resourceLimits: WORKER_HEAP_LIMITS,
+      workerData: scenario,
+    });
     worker.on('message', (result: (RunResult & { readonly seed: number }) | undefined) => {
       if (result !== undefined) tally.add(result);
       worker.postMessage(tally.next());
@@ -67,9 +73,9 @@ function runWorker(tally: SimulationTally): Promise<void> {
 /**
  * Runs one seed twice. Returns true if it has no violations and both runs produce the same trace.
  */
-async function runTwice(seed: number): Promise<boolean> {
-  const firstRun = await simulateSeed(seed);
-  const secondRun = await simulateSeed(seed);
+async function runTwice(seed: number, scenario?: Scenario): Promise<boolean> {
+  const firstRun = await simulateSeed(seed, scenario);
+  const secondRun = await simulateSeed(seed, scenario);
   const isDeterministic =
     firstRun.traceHash === secondRun.traceHash && firstRun.events === secondRun.events;
   const violationLines = firstRun.problems
@@ -88,8 +94,10 @@ async function runTwice(seed: number): Promise<boolean> {
   return isDeterministic && violationLines.length === 0;
 }
 
-async function main(options: SimulationPlan | { readonly twice: number }): Promise<number> {
-  if ('twice' in options) return (await runTwice(options.twice)) ? 0 : 1;
+async function main(
+  options: SimulationPlan | { readonly twice: number; readonly scenario?: Scenario },
+): Promise<number> {
+  if ('twice' in options) return (await runTwice(options.twice, options.scenario)) ? 0 : 1;
   return (await coordinateWorkers(options)) === 0 ? 0 : 1;
 }
 

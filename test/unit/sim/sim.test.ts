@@ -6,4 +6,5 @@ import { range, testDeterminism, testSeeds } from '../../sim/range.js';
 import { FIXED_SEED } from '../../tiers.mjs';
 
 testSeeds(range(FIXED_SEED, 4), '4 fixed seeds');
+testSeeds(range(FIXED_SEED, 2), '2 fixed seeds with managed instances', 'checks');
 testDeterminism([FIXED_SEED + 4]);

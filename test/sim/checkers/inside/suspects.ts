@@ -106,7 +106,7 @@ export class SuspectChecker {
   #checkCause({ path, source, timeoutCommit: { body, revision } }: ObservedSuspect): void {
     this.#count(`suspects: ${source} timeout`);
     const cause = body?.kind === 'expireSession' ? body.cause : body?.kind;
-    if (cause !== 'expiry' && cause !== 'reportTimeout')
+    if (cause !== 'expiry' && cause !== 'reportTimeout' && cause !== 'expireCheck')
       this.#reportViolation(
         `M1: ${path} became a suspect at ${revision} by ${cause}, not by a timeout`,
       );
