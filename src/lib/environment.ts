@@ -81,6 +81,8 @@ export const LOG_EVENTS = {
   'call.failed': 'A request failed with an internal error, which indicates a bug.',
   'certificate.expiring': 'The certificate in use expires soon.',
   'certificate.refused': 'New certificate files were rejected. The previous ones stay in use.',
+  'check.skipped':
+    'A health check could not run, because the member lacks a resource such as file descriptors.',
   'client.refused':
     'A client was rejected because of TLS, its certificate, its token, or a connection limit.',
   'config.ignored':

@@ -4,7 +4,7 @@
  * the state again. It is not restarted after repeated fencing or any other failure.
  */
 import { VERSION } from '../gen/version.js';
-import type { Logger, Time } from '../lib/environment.js';
+import type { Cancel, Logger, Time } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { withTimeout } from '../lib/time/timeout.js';
 import { DEFAULT_CLUSTER_NAME } from '../model/cluster-epoch.js';
@@ -45,6 +45,7 @@ import { createSnapshotReader } from './metrics/scrape-snapshot.js';
 import { placeholderStatus } from './peers.js';
 import {
   type MemberDiagnosticsProvider,
+  type MemberTask,
   type ProtocolServer,
   type ProtocolServerConfig,
   scopeToNamespace,
@@ -189,6 +190,8 @@ export interface MemberConfig {
    * the same addresses are reused.
    */
   readonly protocols: readonly ProtocolServerConfig[];
+  /** Background tasks, which start after the protocol servers. */
+  readonly tasks?: readonly MemberTask[];
   /** Aborts the wait for cluster bootstrap. */
   readonly signal?: AbortSignal;
 }
@@ -218,6 +221,7 @@ interface ProcessResources {
 interface MemberRuntime {
   readonly assembled: AssembledMember;
   readonly protocolServers: readonly ProtocolServer[];
+  readonly stopTasks: Cancel;
   readonly transport: SocketTransport;
   readonly storage: MemberStorage;
   readonly diskSpace: DiskSpace;
@@ -295,7 +299,25 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   const selfCheckDeps = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
   const selfCheck = createSelfCheck(selfCheckDeps);
   const protocolServers = await startProtocolServers(startup, assembled, selfCheck);
-  return { assembled, protocolServers, transport, storage, diskSpace };
+  const stopTasks = startTasks(startup, assembled);
+  return { assembled, protocolServers, stopTasks, transport, storage, diskSpace };
+}
+
+function startTasks({ config, shared }: StartupContext, { member }: AssembledMember): Cancel {
+  const { logger, checkNetworks, tasks = [] } = config;
+  const { managedInstances } = member.core.parts.clients.watches;
+  const stops = tasks.map((start) =>
+    start({
+      service: member,
+      logger,
+      time: shared.time,
+      checkNetworks,
+      observeManagedInstances: (observer) => managedInstances.observe(observer),
+    }),
+  );
+  return () => {
+    for (const stop of stops) stop();
+  };
 }
 
 /**
@@ -511,6 +533,7 @@ async function startProtocolServers(
  */
 async function shutDownGracefully(runtime: MemberRuntime): Promise<void> {
   const { assembled, protocolServers } = runtime;
+  runtime.stopTasks();
   await assembled.member.leave(LEADER_TRANSFER_TIMEOUT_MS);
   await Promise.all(protocolServers.map((server) => server.close(LISTENER_CLOSE_TIMEOUT_MS)));
   assembled.member.stop();
@@ -522,6 +545,7 @@ async function shutDownGracefully(runtime: MemberRuntime): Promise<void> {
  */
 async function shutDownImmediately(runtime: MemberRuntime): Promise<void> {
   const { assembled, protocolServers } = runtime;
+  runtime.stopTasks();
   assembled.member.stop();
   await Promise.all(protocolServers.map((server) => server.close(0)));
   await assembled.checkpointer.suspend();

@@ -86,6 +86,17 @@ export interface Service {
   backup(): AsyncIterable<Uint8Array>;
 }
 
+/**
+ * Receives the nodes of the managed instances of all namespaces, with qualified paths. It is called
+ * while the member applies an entry, so it must neither throw nor call the member.
+ */
+export interface ManagedInstanceObserver {
+  /** Called at first, and whenever a checkpoint replaces the state. */
+  replace(nodes: readonly TreeNode[]): void;
+  /** `node` is undefined if the path no longer holds a managed instance. */
+  update(path: string, node: TreeNode | undefined): void;
+}
+
 export interface RoutingQuery {
   readonly service: string;
   readonly since: number;

@@ -3,12 +3,12 @@
  * the adapters; the server does not depend on any of them.
  */
 
-import type { Logger, Time } from '../lib/environment.js';
+import type { Cancel, Logger, Time } from '../lib/environment.js';
 import type { MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
 import type { LogLine } from '../model/log-buffer.js';
 import { HIDDEN_COUNTS, qualifyPath, toNamespaceRoot } from '../model/namespace.js';
 import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
-import type { AccessChecker, Service } from './member-api.js';
+import type { AccessChecker, ManagedInstanceObserver, Service } from './member-api.js';
 import type { LargestNodes } from './metrics/largest-nodes.js';
 import type { Metrics } from './metrics/metrics.js';
 
@@ -112,6 +112,14 @@ export interface ProtocolServerConfig {
 
 /** Starts a protocol server. Called once per boot of the member, after its cluster is known. */
 export type ProtocolServerFactory = (context: ProtocolContext) => Promise<ProtocolServer>;
+
+export interface MemberTaskContext
+  extends Pick<ProtocolContext, 'service' | 'logger' | 'time' | 'checkNetworks'> {
+  observeManagedInstances(observer: ManagedInstanceObserver): Cancel;
+}
+
+/** Starts background work that belongs to no listener. Called once per boot of the member. */
+export type MemberTask = (context: MemberTaskContext) => Cancel;
 
 /**
  * Wraps the service so that all requests use one namespace. Used for protocols that cannot express

@@ -5,6 +5,7 @@
  */
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
+import { startProbes } from '../../health/member/start-probes.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
@@ -97,6 +98,7 @@ async function buildMemberConfig(
     signal,
     ...(await loadPeerAuth(options, logger)),
     protocols: await loadProtocols(options),
+    tasks: [startProbes],
   };
 }
 

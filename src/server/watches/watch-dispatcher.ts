@@ -21,6 +21,7 @@ import type { Tree } from '../../state/state-machine.js';
 import { WATCHES_NOTIFIED_AT_ONCE_MAX } from '../limits.js';
 import type { WatchScope, WatchStart } from '../member-api.js';
 import { canWatchAsRegistrant, redactNode, WatchAclFilter } from './acl-filter.js';
+import { ManagedInstanceFeed } from './managed-instance-feed.js';
 import {
   BEFORE_ALL_HISTORY,
   type Channel,
@@ -32,6 +33,7 @@ import {
 } from './watch-types.js';
 
 export class WatchHub {
+  readonly managedInstances: ManagedInstanceFeed;
   readonly #channels = new ChannelRouter<Channel>();
   /** Number of watches on each service's instances or subtree. */
   readonly #countByService = new UsageCounter();
@@ -48,6 +50,7 @@ export class WatchHub {
 
   constructor(tree: Tree, fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX) {
     this.#fanOutMax = fanOutMax;
+    this.managedInstances = new ManagedInstanceFeed(tree);
     this.#aclFilter = new WatchAclFilter(tree);
     this.#catchUp = this.#createCatchUp(tree);
   }
@@ -128,6 +131,7 @@ export class WatchHub {
   /** Publishes all events of one revision, in order. */
   publish(events: readonly TreeEvent[]): void {
     this.#aclFilter.recordDeletions(events);
+    this.managedInstances.publish(events);
     if (this.#channels.size === 0 || events.length === 0) return;
     const matchedChannels: Channel[] = [];
     for (const event of events) this.#channels.route(event, matchedChannels);
@@ -152,6 +156,7 @@ export class WatchHub {
    * is marked as lagging and resyncs when its connection catches up.
    */
   replaceTree(tree: Tree): void {
+    this.managedInstances.replaceTree(tree);
     this.#aclFilter = new WatchAclFilter(tree);
     this.#catchUp = this.#createCatchUp(tree);
     for (const channel of this.#channels.values())

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
+import { startProbes } from '../../../src/health/member/start-probes.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
@@ -46,6 +47,7 @@ export async function startMembers(size: number) {
     initialMembers.map(({ name, peerAddress }) =>
       startMember({
         checkNetworks: '127.0.0.1',
+        tasks: [startProbes],
         name,
         dataDir: join(directory, name),
         initialMembers,

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
+import { startProbes } from '../../../../src/health/member/start-probes.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
@@ -76,6 +77,7 @@ export class Harness {
       logger: NOOP_LOGGER,
       time,
       checkNetworks: options.checkNetworks,
+      tasks: [startProbes],
       protocols: [
         { listen: '127.0.0.1:0', open: (context) => startGrpcServer(context, options.keepalive) },
         ...(options.extraListeners ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),

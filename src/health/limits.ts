@@ -1,0 +1,21 @@
+/** Limits of health checks, each with the reason for its value. */
+
+/**
+ * Maximum bytes read from the body of a response. Reading a normal body to its end lets the server
+ * finish without a write error.
+ */
+export const PROBE_BODY_BYTES_MAX = 64 * 1024;
+/** Maximum size of a probe's output. Every event of the instance carries it. */
+export const PROBE_OUTPUT_BYTES_MAX = 1024;
+/** Maximum number of redirects that one probe follows, as in Consul. */
+export const PROBE_REDIRECTS_MAX = 10;
+/**
+ * Maximum number of concurrent probes per member, each with one connection. The owners of the
+ * checks share them fairly.
+ */
+export const PROBES_AT_ONCE_MAX = 500;
+/**
+ * Interval for a server that has not yet passed a health check. It is short because the server is
+ * probably still starting.
+ */
+export const CHECK_STARTING_INTERVAL_MS = 500;

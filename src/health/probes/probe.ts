@@ -1,0 +1,76 @@
+/**
+ * Probes over HTTP, TCP and gRPC. Each probe opens its own connection, so that it sees what a new
+ * caller would, and leaves nothing open.
+ */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import type { HostPort } from '../../lib/net/address.js';
+import { findResourceLimitHint } from '../../model/error-classification.js';
+import type { CheckResult, ProbeTarget } from '../../model/health-check.js';
+import { abandonOnAbort, type Check, runCheck } from '../check-loop.js';
+import { probeGrpc } from './grpc-probe.js';
+import { probeHttp } from './http-probe.js';
+import { createResult, type ProbeContext, UNRESTRICTED } from './probe-policy.js';
+
+/** Errors that mean no response at all, not even a refusal, so that the network may be at fault. */
+const NO_RESPONSE_MESSAGES: Readonly<Record<string, string>> = {
+  EHOSTUNREACH: 'no route to host',
+  EHOSTDOWN: 'no route to host',
+  ENETUNREACH: 'no route to host',
+  ETIMEDOUT: 'timed out',
+  ETIMEOUT: 'host name lookup timed out',
+};
+
+const FAILURE_MESSAGES: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'connection reset',
+  ENOTFOUND: 'unknown host name',
+  EAI_AGAIN: 'host name lookup failed',
+};
+
+export function createProbe(target: ProbeTarget, policy = UNRESTRICTED): Check {
+  return async (signal) => {
+    try {
+      if (target.kind === 'http') return await probeHttp(target, { policy, signal });
+      if (target.kind === 'grpc') return await probeGrpc(target, { policy, signal });
+      return await probeTcp(target, { policy, signal });
+    } catch (error) {
+      signal.throwIfAborted();
+      const resourceLimit = findResourceLimitHint(error);
+      if (resourceLimit !== undefined) throw new Error(resourceLimit);
+      return toFailure(error as NodeJS.ErrnoException);
+    }
+  };
+}
+
+/** Returns why a TCP connection cannot be opened, or undefined if it can. Never rejects. */
+export async function findConnectError(
+  { host, port }: HostPort,
+  timeoutMs: number,
+  stopSignal: AbortSignal = new AbortController().signal,
+): Promise<string | undefined> {
+  return runCheck(createProbe({ kind: 'tcp', host, port }), timeoutMs, stopSignal).then(
+    ({ status, output }) => (status === 'passing' ? undefined : output),
+    ({ message }: Error) => message,
+  );
+}
+
+async function probeTcp(
+  { host, port }: HostPort,
+  { policy, signal }: ProbeContext,
+): Promise<CheckResult> {
+  const address = await abandonOnAbort(() => policy.resolve(host), signal);
+  const socket = connect({ host: address, port });
+  try {
+    await once(socket, 'connect', { signal });
+    return createResult('passing', 'connected');
+  } finally {
+    socket.on('error', () => {}).destroy();
+  }
+}
+
+function toFailure({ code = '', message }: NodeJS.ErrnoException): CheckResult {
+  const noResponse = NO_RESPONSE_MESSAGES[code];
+  if (noResponse !== undefined) return { status: 'critical', output: noResponse, timedOut: true };
+  return createResult('critical', FAILURE_MESSAGES[code] ?? (message || code));
+}
