@@ -5,15 +5,15 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import type { Instance } from '../client/index.js';
 import { parseAdvertisedAddress } from '../client/registration/address/advertise.js';
 import { validatePolicyName, validateSettingsField } from '../codec/balancing-fields.js';
 import { validateAddress, validateBasePath, validateProtocol } from '../codec/instance-address.js';
 import { describeDuration, parseSize } from '../format/units.js';
+import { PLACEHOLDER_ENDPOINT, PROBE_URL_FORMS, parseProbeUrl } from '../health/probe-target.js';
 import { parseDuration } from '../lib/duration.js';
-import { formatHostPort, isPort, parseEndpoint } from '../lib/net/address.js';
+import { isPort, parseEndpoint } from '../lib/net/address.js';
 import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
-import { INSTANCE_STATES, type InstanceState, TLS_PROTOCOLS } from '../model/instance.js';
+import { INSTANCE_STATES, type InstanceState } from '../model/instance.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../model/node.js';
 import { validateName, validatePath } from '../model/path.js';
 
@@ -171,10 +171,10 @@ export function parseState(text: string): InstanceState {
   throw new InvalidArgumentError(`Expected one of ${INSTANCE_STATES.join(', ')}.`);
 }
 
-export function parseCheck(text: string): CheckPlan {
-  const plan = parseCheckPlan(text);
-  if (plan === undefined) throw new InvalidArgumentError(`Expected ${CHECK_FORMS}.`);
-  return plan;
+/** Collects repeated `--check URL`. */
+export function parseCheck(text: string, previousValues: readonly string[] = []): string[] {
+  if (parseProbeUrl(text, PLACEHOLDER_ENDPOINT) !== undefined) return [...previousValues, text];
+  throw new InvalidArgumentError(`Expected ${PROBE_URL_FORMS}.`);
 }
 
 export function parseWebUrl(text: string): string {
@@ -313,58 +313,4 @@ export function describeAcl(acl: readonly AclEntry[]): string[] {
   return acl.map(
     (entry) => `${entry.scheme}:${entry.id}:${describePermissions(entry.permissions)}`,
   );
-}
-
-export type CheckTarget =
-  | { readonly type: 'http'; readonly url: string }
-  | { readonly type: 'tcp'; readonly host: string; readonly port: number }
-  | {
-      readonly type: 'grpc';
-      readonly host: string;
-      readonly port: number;
-      /** The gRPC service name to check. An empty name checks the overall health of the server. */
-      readonly service: string;
-    };
-
-type InstanceEndpoint = Pick<Instance, 'address' | 'port' | 'protocol'>;
-
-export type CheckPlan = (instance: InstanceEndpoint) => CheckTarget;
-
-const CHECK_FORMS = 'http(s)://…, tcp://HOST:PORT, grpc://HOST:PORT[/service], :PORT/path or /path';
-
-const RELATIVE_CHECK_PATTERN = /^(?::(\d{1,5}))?(\/\S*)?$/;
-
-/**
- * Parses a health check target. Returns undefined if the text matches none of the supported forms.
- */
-export function parseCheckPlan(text: string): CheckPlan | undefined {
-  const relativeMatch = RELATIVE_CHECK_PATTERN.exec(text);
-  if (relativeMatch !== null)
-    return text === '' ? undefined : createRelativeCheckPlan(relativeMatch[1], relativeMatch[2]);
-  const target = URL.canParse(text) ? toCheckTarget(new URL(text)) : undefined;
-  return target === undefined ? undefined : () => target;
-}
-
-/**
- * Creates an HTTP check relative to the instance's own address. A check on a different port is
- * assumed to use plain HTTP.
- */
-function createRelativeCheckPlan(port: string | undefined, path = '/'): CheckPlan | undefined {
-  if (port !== undefined && !isPort(Number(port))) return undefined;
-  return (instance) => {
-    const isTls = port === undefined && TLS_PROTOCOLS.has(instance.protocol);
-    const hostPort = formatHostPort(instance.address, Number(port ?? instance.port));
-    return { type: 'http', url: `${isTls ? 'https' : 'http'}://${hostPort}${path}` };
-  };
-}
-
-function toCheckTarget(url: URL): CheckTarget | undefined {
-  if (url.hostname === '') return undefined;
-  if (url.protocol === 'http:' || url.protocol === 'https:') return { type: 'http', url: url.href };
-  const host = url.hostname.replace(/^\[|\]$/g, '');
-  const port = Number(url.port);
-  if (!isPort(port)) return undefined;
-  const service = decodeURIComponent(url.pathname.slice(1));
-  if (url.protocol === 'grpc:') return { type: 'grpc', host, port, service };
-  return url.protocol === 'tcp:' && service === '' ? { type: 'tcp', host, port } : undefined;
 }

@@ -3,17 +3,7 @@
  * limits are in `limits.ts`.
  */
 
-// Limits of the `rollcall` CLI: health checks, watch hooks, registry mirrors and shell completion.
-/**
- * Maximum bytes read from a health check response. Only the status code matters; the body is read
- * and discarded.
- */
-export const CHECK_BODY_BYTES_MAX = 64 * 1024;
-/**
- * Probe interval for a server that has not yet passed a health check. It is short because the
- * server is probably still starting.
- */
-export const CHECK_STARTING_INTERVAL_MS = 500;
+// Limits of the `rollcall` CLI: watch hooks, registry mirrors and shell completion.
 /**
  * Maximum size of one environment variable passed to a watch hook. Linux limits a single string to
  * 128 KiB.

@@ -598,11 +598,9 @@ async function diagnoseStarting(
   owner: number,
 ): Promise<StartingDetails | undefined> {
   if (state !== 'STARTING') return undefined;
-  const { probe } = await import('../check/health-probes.js');
+  const { findConnectError } = await import('../../health/probes/probe.js');
   const [connectError, session] = await Promise.all([
-    probe({ type: 'tcp', host: address, port }, AbortSignal.timeout(PROBE_TIMEOUT_MS)).catch(
-      ({ message }: Error) => message,
-    ),
+    findConnectError({ host: address, port }, PROBE_TIMEOUT_MS),
     owner === 0 ? undefined : client.admin.session(owner),
   ]);
   return { connectError, registrar: session?.label ?? '' };

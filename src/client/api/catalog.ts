@@ -11,6 +11,7 @@ import type {
   InstanceSpec,
   InstanceState,
 } from '../../model/instance.js';
+import type { PeriodicCheck } from '../../model/periodic-check.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { ServiceSettingsView } from './admin.js';
 import type { BalancerName, BalancingOptions, HealthEvent } from './balancing.js';
@@ -103,10 +104,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly drainOnSigterm?: boolean | undefined;
   /**
-   * The first results of the instance's health checks. They are registered atomically with the
-   * instance. Report later results with `Registration.reportCheck`.
+   * The instance's health checks. An entry with a `probe` is run periodically, and the instance is
+   * STARTING until each of those has passed. An entry with a `status` is a first result, which is
+   * registered atomically with the instance; report later ones with `Registration.reportCheck`.
    */
-  readonly checks?: readonly CheckUpdate[] | undefined;
+  readonly checks?: readonly (CheckUpdate | PeriodicCheck)[] | undefined;
 }
 
 /** A partial update of an instance. Omitted fields are unchanged. */

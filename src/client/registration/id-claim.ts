@@ -254,9 +254,8 @@ export function checkSpec(spec: InstanceSpec): void {
   if (areAllStrings) checkRequest(validateInstanceUrl(spec));
 }
 
-/** Validates the `checks` option of a registration. */
-export function parseChecksOption(inputs: readonly CheckInput[] = []): readonly CheckReport[] {
-  check('option checks', Array.isArray(inputs), 'an array of check results');
+/** Validates the results in the `checks` option of a registration. */
+export function parseChecksOption(inputs: readonly CheckInput[]): readonly CheckReport[] {
   for (const input of inputs) checkCheckFields(input);
   const checks = parseChecks(inputs);
   if (checks instanceof RollcallError) throw checks;

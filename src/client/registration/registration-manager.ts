@@ -13,11 +13,17 @@ import {
   SESSION_GRACE_MS_DEFAULT,
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../model/limits.js';
+import { splitChecks } from '../../model/periodic-check.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
-import { checkName, checkNonNegativeInteger, checkTimeout } from '../core/validate-arguments.js';
+import {
+  check,
+  checkName,
+  checkNonNegativeInteger,
+  checkTimeout,
+} from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import {
   AddressDetector,
@@ -79,7 +85,10 @@ export class Registrations {
     const { time, zone, closeSignal, checkOpen } = this.#deps;
     checkOpen(options.signal);
     checkRegistration(service, options);
-    const checks = parseChecksOption(options.checks);
+    const { periodic, others } = splitChecks<api.CheckUpdate>(options.checks ?? []);
+    const checks = parseChecksOption(others);
+    const startChecks =
+      periodic.length > 0 ? await loadPeriodicChecks(periodic, checks) : undefined;
     const { timeoutMs } = options;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
@@ -95,9 +104,13 @@ export class Registrations {
       checks,
     };
     const registrationDeps = this.#createRegistrationDeps(options, target);
-    const registration = new ServiceRegistration(registrationDeps, target.spec, claimOptions);
+    // An instance that would be UP has to pass its periodic checks first.
+    const isStarting = startChecks !== undefined && target.spec.state === 'UP';
+    const spec = isStarting ? { ...target.spec, state: 'STARTING' as const } : target.spec;
+    const registration = new ServiceRegistration(registrationDeps, spec, claimOptions);
     this.#registrations.add(registration);
     await registration.start({ ...options, timeoutMs: deadline?.nextTimeoutMs() });
+    startChecks?.(registration, target, { advertise: options.advertise, log: this.#deps.log });
     if (target.detectedAddress === undefined)
       void this.#warnIfLoopback(registration, target.spec.address);
     if (target.server !== undefined) await this.#bindToServer(registration, target.server, options);
@@ -204,6 +217,16 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
   checkNonNegativeInteger('graceMs', options.graceMs);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
+  check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
+}
+
+/** Loads the health checker, which most programs never need, and validates the checks. */
+async function loadPeriodicChecks(
+  checks: readonly api.PeriodicCheck[],
+  otherChecks: readonly api.CheckUpdate[],
+) {
+  const { preparePeriodicChecks } = await import('./periodic-checks.js');
+  return preparePeriodicChecks(checks, otherChecks);
 }
 
 /**

@@ -175,6 +175,12 @@ export class ServiceRegistration implements api.Registration {
     return this.set({ state }, options);
   }
 
+  /** Changes the state from STARTING to UP. Any other state, such as DRAINING, stays. */
+  markStarted(options: api.CallOptions): Promise<Instance> {
+    const { state } = this.#claim.spec;
+    return this.setState(state === 'STARTING' ? 'UP' : state, options);
+  }
+
   async reportCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
     checkCheckFields(update);
     const { checks } = this.#claim;

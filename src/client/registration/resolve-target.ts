@@ -39,6 +39,8 @@ export interface ResolvedTarget {
   readonly detectedAddress: AddressChoice | undefined;
   /** The server's listen address, if known. */
   readonly boundAddress: string | undefined;
+  /** The port on which the server listens, which may differ from the advertised one. */
+  readonly boundPort: number;
 }
 
 export interface TargetOptions {
@@ -84,6 +86,7 @@ export async function resolveTarget(
       server,
       detectedAddress: undefined,
       boundAddress,
+      boundPort: hostPort.port,
     };
   // Validate the request first, so that invalid input is rejected before any RPC is sent.
   planRegister(spec, { takeover: false, static: false });
@@ -96,6 +99,7 @@ export async function resolveTarget(
     server,
     detectedAddress,
     boundAddress,
+    boundPort: hostPort.port,
   };
 }
 

@@ -94,18 +94,16 @@ export function invalidArgument(message: string, cause?: unknown): RollcallError
  * its graceful shutdown.
  */
 export interface ServeOptions
-  extends Omit<api.RegisterOptions, 'checks' | 'drainOnSigterm' | 'signal' | 'timeoutMs'> {
+  extends Omit<api.RegisterOptions, 'drainOnSigterm' | 'signal' | 'timeoutMs'> {
   /** The port to listen on. Default 0, which picks a free port. */
   readonly port?: number | undefined;
   /** The address to listen on. Default: all interfaces. */
   readonly host?: string | undefined;
   /**
-   * The application's health check. It passes only by returning `true` in time; `signal` aborts on
-   * timeout.
+   * The application's health check, which is reported with the id `health`. It passes only by
+   * returning `true` in time; `signal` aborts on timeout.
    */
-  readonly health?:
-    | ((check: { readonly signal: AbortSignal }) => boolean | Promise<boolean>)
-    | undefined;
+  readonly health?: api.CheckFunction | undefined;
   /** The interval between health checks, and the timeout of each, in milliseconds. Default 5000. */
   readonly healthIntervalMs?: number | undefined;
   /**

@@ -1,27 +1,23 @@
 /**
  * Keeps a server registered regardless of cluster availability. It retries with backoff until the
- * registration succeeds, and keeps the instance's state in sync with the desired state. A
- * non-transient rejection is final.
+ * registration succeeds. A non-transient rejection is final.
  */
 
-import type { CallOptions, ClientLogger, InstanceState, Registration } from '../../client/index.js';
+import type { CallOptions, ClientLogger, Registration } from '../../client/index.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 
-/** Timeout for a registration attempt or a state update. */
+/** Timeout for a registration attempt. */
 const REQUEST_TIMEOUT_MS = 5_000;
 /** Maximum time that a shutdown waits for an unresponsive cluster. */
 const DRAIN_TIMEOUT_MS = 1_500;
 const RETRY_BACKOFF = { baseMs: 200, maxMs: 5_000 };
 
 export interface RegistrationLoopOptions {
-  readonly register: (
-    options: CallOptions & { readonly state: InstanceState },
-  ) => Promise<Registration>;
-  readonly state: InstanceState;
+  readonly register: (options: CallOptions) => Promise<Registration>;
   readonly log: ClientLogger;
 }
 
@@ -30,17 +26,14 @@ export class RegistrationLoop {
   readonly registered: Promise<Registration>;
   readonly #config: RegistrationLoopOptions;
   readonly #stopController = new AbortController();
-  #desiredState: InstanceState;
   registration: Registration | undefined;
   /** The registration attempt or retry loop that is in progress. */
   #pendingRegistration: Promise<void> = Promise.resolve();
-  #isSyncingState = false;
   #resolve: (registration: Registration) => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
   constructor(config: RegistrationLoopOptions) {
     this.#config = config;
-    this.#desiredState = config.state;
     this.registered = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -68,12 +61,6 @@ export class RegistrationLoop {
       this.#config.log.warn({ error }, 'not registered yet: serving anyway and retrying');
       this.#pendingRegistration = this.#retryUntilRegistered();
     }
-  }
-
-  setDesiredState(state: InstanceState): void {
-    this.#desiredState = state;
-    if (this.registration !== undefined && !this.#isSyncingState)
-      void this.#syncState(this.registration);
   }
 
   /**
@@ -110,16 +97,13 @@ export class RegistrationLoop {
   }
 
   async #attempt(): Promise<void> {
-    const state = this.#desiredState;
     const { signal } = this.#stopController;
     const registration = await this.#config.register({
-      state,
       signal,
       timeoutMs: REQUEST_TIMEOUT_MS,
     });
     this.registration = registration;
     this.#resolve(registration);
-    if (this.#desiredState !== state) void this.#syncState(registration);
   }
 
   async #retryUntilRegistered(): Promise<void> {
@@ -136,31 +120,6 @@ export class RegistrationLoop {
         return;
       }
     }
-  }
-
-  /**
-   * Sends state updates one at a time until the cluster has the desired state, which may change,
-   * and change back, in the meantime.
-   */
-  async #syncState(registration: Registration): Promise<void> {
-    this.#isSyncingState = true;
-    let sentState: InstanceState | undefined;
-    while (sentState !== this.#desiredState && !this.#isStopped && !registration.signal.aborted) {
-      const state = this.#desiredState;
-      try {
-        await registration.setState(state, {
-          timeoutMs: REQUEST_TIMEOUT_MS,
-          signal: this.#stopController.signal,
-        });
-        sentState = state;
-      } catch (error) {
-        if (this.#isStopped) break;
-        this.#config.log.warn({ error, state }, 'failed to update the instance state');
-        if (!isTransient(error)) break;
-        await sleep(systemTime, RETRY_BACKOFF.baseMs, this.#stopController.signal);
-      }
-    }
-    this.#isSyncingState = false;
   }
 }
 

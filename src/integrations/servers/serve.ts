@@ -7,13 +7,15 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import { constants } from 'node:os';
-import type { Client } from '../../client/index.js';
+import type { CheckUpdate, Client } from '../../client/index.js';
+import { validatePeriodicChecks } from '../../health/local/check-options.js';
 import { PORT_MAX } from '../../lib/net/address.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
 import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-drainer.js';
 import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
 import { REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
+import { splitChecks } from '../../model/periodic-check.js';
 import {
   type App,
   type ExpressLike,
@@ -30,7 +32,7 @@ import {
   type ServerAdapter,
 } from './app-types.js';
 import { startGrpcServer } from './grpc.js';
-import { ServedApp } from './served-app.js';
+import { listPeriodicChecks, ServedApp } from './served-app.js';
 
 /** Signals that a process cannot handle. */
 const UNCATCHABLE_SIGNALS: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP']);
@@ -124,6 +126,9 @@ function validateOptions(options: ServeOptions): void {
     isIntegerInRange(deadlineMs, 0, TIMER_MS_MAX),
     'a non-negative integer (milliseconds)',
   );
+  const { checks = [] } = options;
+  assertOption('checks', Array.isArray(checks), 'an array of health checks');
+  validatePeriodicChecks(listPeriodicChecks(options), splitChecks<CheckUpdate>(checks).others);
 }
 
 function assertOption(option: string, isValid: boolean, expectation: string): void {
@@ -142,6 +147,7 @@ const SERVE_OPTION_SCHEMA: OptionSchemaFor<ServeOptions> = {
   ...REGISTRATION_FIELD_SCHEMA,
   port: true,
   host: true,
+  checks: true,
   health: true,
   healthIntervalMs: true,
   healthFailures: true,

@@ -4,13 +4,20 @@
  * requested.
  */
 import { createSafeLogger } from '../../client/core/log.js';
-import type { Client, ClientLogger, Registration } from '../../client/index.js';
+import type {
+  CallOptions,
+  CheckUpdate,
+  Client,
+  ClientLogger,
+  Registration,
+} from '../../client/index.js';
+import { CheckMonitor } from '../../health/local/check-monitor.js';
 import { formatHostPort, isWildcard } from '../../lib/net/address.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { runCheckLoop } from '../../lifecycle/health-check-loop.js';
 import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
 import { pickRegistrationFields } from '../../model/instance.js';
+import { type PeriodicCheck, splitChecks } from '../../model/periodic-check.js';
 import {
   createListenerStub,
   type RunningServer,
@@ -40,7 +47,7 @@ export class ServedApp implements RunningServer {
   readonly #options: ServeOptions;
   readonly #log: ClientLogger;
   readonly #registrationLoop: RegistrationLoop;
-  readonly #health: HealthCheck | undefined;
+  readonly #monitor: CheckMonitor | undefined;
   readonly #removeSignalHandlers: () => void;
   readonly #isDisconnected: () => boolean;
   #deregistration: Promise<void> = Promise.resolve();
@@ -48,24 +55,16 @@ export class ServedApp implements RunningServer {
 
   constructor(config: ServedAppOptions) {
     const { client, adapter, options } = config;
-    const { signals = SHUTDOWN_SIGNALS, state, health } = options;
+    const { signals = SHUTDOWN_SIGNALS } = options;
     this.#adapter = adapter;
     this.#options = options;
     this.#isDisconnected = () => client.state !== 'READY';
     this.#log = createSafeLogger(options.logger);
     this.#registrationLoop = new RegistrationLoop({
-      register: (attemptOptions) => {
-        const options = {
-          ...buildRegisterOptions(config),
-          ...attemptOptions,
-          drainOnSigterm: false,
-        };
-        return client.register(config.service, createListenerStub(adapter.listenAddress), options);
-      },
-      state: state ?? (health === undefined ? 'UP' : 'STARTING'),
+      register: (attemptOptions) => this.#register(config, attemptOptions),
       log: this.#log,
     });
-    this.#health = health && this.#createHealthCheck(health);
+    this.#monitor = this.#createMonitor(config.service);
     // Register the shutdown hooks now, so that a stop request before the registration completes is
     // not missed.
     adapter.shutdown.add({
@@ -82,17 +81,22 @@ export class ServedApp implements RunningServer {
     });
   }
 
-  /** Runs the first health check and then registers, so that a healthy server registers as UP. */
+  /** Runs each health check once and then registers, so that a healthy server registers as UP. */
   async start(): Promise<void> {
-    if (this.#health === undefined) this.#adapter.setServing(true);
-    else await this.#health.start();
+    if (this.#monitor === undefined) this.#adapter.setServing(true);
+    else await this.#monitor.start();
     await this.#registrationLoop.start(this.#options.requireRegistration === true);
   }
 
   get url(): string {
     const { listenAddress, protocol } = this.#adapter;
-    const host = isWildcard(listenAddress.address) ? 'localhost' : listenAddress.address;
-    return this.registration?.url ?? `${protocol}://${formatHostPort(host, listenAddress.port)}`;
+    const hostPort = formatHostPort(this.#localHost, listenAddress.port);
+    return this.registration?.url ?? `${protocol}://${hostPort}`;
+  }
+
+  get #localHost(): string {
+    const { address } = this.#adapter.listenAddress;
+    return isWildcard(address) ? 'localhost' : address;
   }
 
   get registration(): Registration | undefined {
@@ -112,18 +116,38 @@ export class ServedApp implements RunningServer {
     await this.stop();
   }
 
-  #createHealthCheck(check: Check): HealthCheck {
-    const { healthIntervalMs = HEALTH_INTERVAL_MS, healthFailures } = this.#options;
-    return new HealthCheck({
-      check,
-      intervalMs: healthIntervalMs,
-      failures: healthFailures ?? HEALTH_FAILURES,
-      onStatusChange: (isUp) => {
-        this.#adapter.setServing(isUp);
-        this.#registrationLoop.setDesiredState(isUp ? 'UP' : 'DOWN');
-      },
-      onFailure: (error) => this.#log.warn({ error }, 'the health check failed'),
+  #createMonitor(service: string): CheckMonitor | undefined {
+    const checks = listPeriodicChecks(this.#options);
+    if (checks.length === 0) return undefined;
+    const { listenAddress, protocol } = this.#adapter;
+    return new CheckMonitor({
+      checks,
+      getEndpoint: () => ({ address: this.#localHost, port: listenAddress.port, protocol }),
+      log: (level, text) => this.#log[level]({ service }, text),
+      onStateChange: (state) => this.#adapter.setServing(state === 'UP'),
+      onFunctionError: (error) => this.#log.warn({ error }, 'the health check failed'),
     });
+  }
+
+  async #register(config: ServedAppOptions, attemptOptions: CallOptions): Promise<Registration> {
+    const { client, service, adapter, options } = config;
+    const monitor = this.#monitor;
+    const hasStarted = monitor !== undefined && monitor.state !== 'STARTING';
+    const defaultState = monitor === undefined ? 'UP' : 'STARTING';
+    const { others } = splitChecks<CheckUpdate>(options.checks ?? []);
+    const registration = await client.register(service, createListenerStub(adapter.listenAddress), {
+      ...buildRegisterOptions(config),
+      ...attemptOptions,
+      state: hasStarted ? 'UP' : (options.state ?? defaultState),
+      checks: [...others, ...(monitor?.reports ?? [])],
+      drainOnSigterm: false,
+    });
+    monitor?.reportTo({
+      reportCheck: (check, callOptions) => registration.reportCheck(check, callOptions),
+      markStarted: async (callOptions) =>
+        hasStarted ? registration : registration.setState('UP', callOptions),
+    });
+    return registration;
   }
 
   async #stop(): Promise<void> {
@@ -141,7 +165,7 @@ export class ServedApp implements RunningServer {
    * cluster is unreachable.
    */
   async #announceDraining(): Promise<void> {
-    this.#health?.stop();
+    this.#monitor?.stop();
     const { drainWaitMs } = this.#options;
     const timeoutMs = this.#isDisconnected() ? (drainWaitMs ?? IDLE_CONNECTION_MS) : undefined;
     const registration = await this.#registrationLoop.drain(timeoutMs);
@@ -150,6 +174,7 @@ export class ServedApp implements RunningServer {
   }
 
   #deregister(): Promise<void> {
+    this.#monitor?.stop();
     this.#deregistration = this.#registrationLoop.close();
     // If the application closed the server itself, there is nothing left for a signal to stop.
     if (this.#stopPromise === undefined) this.#removeSignalHandlers();
@@ -189,68 +214,12 @@ function buildRegisterOptions({ adapter, options }: ServedAppOptions) {
   };
 }
 
-/** An application's health check. `signal` aborts when the check times out or is stopped. */
-type Check = (config: { readonly signal: AbortSignal }) => boolean | Promise<boolean>;
-
-export interface HealthCheckOptions {
-  readonly check: Check;
-  readonly intervalMs: number;
-  /** The number of consecutive failures after which the server is DOWN. */
-  readonly failures: number;
-  /** Called whenever the health status changes. */
-  readonly onStatusChange: (isUp: boolean) => void;
-  /** Called with the error of each failed check. */
-  readonly onFailure: (error: unknown) => void;
-}
-
-/**
- * Runs the application's health check periodically. A check that takes longer than the interval
- * fails.
- */
-export class HealthCheck {
-  readonly #config: HealthCheckOptions;
-  readonly #stopController = new AbortController();
-  #isUp: boolean | undefined;
-  #failures = 0;
-
-  constructor(config: HealthCheckOptions) {
-    this.#config = config;
-  }
-
-  /** Starts checking. Resolves when the first check has completed or timed out. */
-  start(): Promise<void> {
-    const { check, intervalMs } = this.#config;
-    return new Promise((resolve) => {
-      const checkLoop = runCheckLoop(
-        {
-          runCheck: async (signal) => check({ signal }),
-          timeoutMs: intervalMs,
-          onResult: (result, hasTimedOut) => {
-            this.#recordResult(result);
-            resolve();
-            // A check that timed out has already used up the interval.
-            return hasTimedOut ? 0 : intervalMs;
-          },
-        },
-        this.#stopController.signal,
-      );
-      void checkLoop.then(resolve);
-    });
-  }
-
-  stop(): void {
-    this.#stopController.abort();
-  }
-
-  #recordResult(result: PromiseSettledResult<boolean>): void {
-    const { failures, onFailure } = this.#config;
-    const hasPassed = result.status === 'fulfilled' && result.value === true;
-    this.#failures = hasPassed ? 0 : this.#failures + 1;
-    if (result.status === 'rejected') onFailure(result.reason);
-    else if (!hasPassed) onFailure(new Error('the health check did not return true'));
-    const isDecided = hasPassed || this.#failures >= failures;
-    if (!isDecided || hasPassed === this.#isUp) return;
-    this.#isUp = hasPassed;
-    this.#config.onStatusChange(hasPassed);
-  }
+/** Returns the checks that `serve` runs: those of the `checks` option, and the `health` function. */
+export function listPeriodicChecks(options: ServeOptions): PeriodicCheck[] {
+  const { checks = [], health, healthIntervalMs = HEALTH_INTERVAL_MS, healthFailures } = options;
+  const { periodic } = splitChecks(checks);
+  if (health === undefined) return periodic;
+  const timing = { intervalMs: healthIntervalMs, timeoutMs: healthIntervalMs };
+  const failuresBeforeCritical = healthFailures ?? HEALTH_FAILURES;
+  return [...periodic, { ...timing, id: 'health', probe: health, failuresBeforeCritical }];
 }

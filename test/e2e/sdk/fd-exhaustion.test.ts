@@ -59,13 +59,11 @@ test.each(['http', 'tcp', 'grpc'])(
   "a health check that runs out of file descriptors leaves the server's state unchanged: %s",
   async (type) => {
     const port = type === 'grpc' ? grpcServers[0]!.port : world.discovery.instances[0]!.port;
-    const hostPort = { host: '127.0.0.1', port, service: '' };
-    const target = { type, ...(type === 'http' ? { url: `http://127.0.0.1:${port}/` } : hostPort) };
     const { states, messages } = (await run(
       'checks-without-descriptors',
-      JSON.stringify(target),
+      `${type}://127.0.0.1:${port}`,
     )) as Record<'states' | 'messages', string[]>;
-    expect(states).toEqual(['UP']);
+    expect(states).toEqual(['passing']);
     expect(messages).toEqual([expect.stringMatching(/^UP: /), mentioning('ulimit -n')]);
   },
 );

@@ -1,26 +1,27 @@
 /**
  * Runs the health check of a healthy server before, while and after this process is out of file
- * descriptors. Argument: the check target as JSON. Prints the states reported to the catalog and
+ * descriptors. Argument: the URL to probe. Prints the statuses reported to the catalog and
  * the messages shown to the user.
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runHealthCheck } from '../../../dist/cli/check/health-check-runner.js';
+import { CheckMonitor } from '../../../dist/health/local/check-monitor.js';
 
-const target = JSON.parse(process.argv[2]);
-const stop = new AbortController();
 const states = [];
 const messages = [];
-const registration = {
-  signal: stop.signal,
-  setState: async (state) => {
-    states.push(state);
+const monitor = new CheckMonitor({
+  checks: [{ id: 'a', probe: process.argv[2], intervalMs: 10 }],
+  getEndpoint: () => undefined,
+  log: (_, text) => messages.push(text),
+});
+monitor.reportTo({
+  reportCheck: async ({ status }) => {
+    states.push(status);
     return { revision: 1 };
   },
-};
-const say = (text) => messages.push(text);
-const options = { target, log: say, intervalMs: 10, timeoutMs: 2_000, rise: 1, fall: 2 };
-const checking = runHealthCheck(registration, options, stop.signal);
+  markStarted: async () => ({ revision: 2 }),
+});
+void monitor.start();
 const waitUntil = async (condition) => {
   while (!condition()) await sleep(5);
 };
@@ -35,7 +36,6 @@ await waitUntil(() => messages.length === 2);
 await sleep(100);
 for (const descriptor of descriptors) closeSync(descriptor);
 await sleep(100);
-stop.abort();
-await checking;
+monitor.stop();
 process.stdout.write(JSON.stringify({ states, messages }));
 process.exit();

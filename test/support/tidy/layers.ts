@@ -104,11 +104,18 @@ const CLIENT_IMPORTS = [
   'rpc',
   'gen',
   'lib/time',
+  'health/local',
   'lifecycle',
   'lib/fs',
   'security',
 ];
-const CLI_IMPORTS = [...CLIENT_IMPORTS, 'client', 'format'];
+const CLI_IMPORTS = [
+  ...CLIENT_IMPORTS,
+  'client',
+  'format',
+  'health/probe-target.ts',
+  'health/probes',
+];
 
 export const LAYERS: readonly Layer[] = [
   { folder: 'lib', imports: [], isPure: true },
@@ -207,6 +214,17 @@ export const LAYERS: readonly Layer[] = [
     packages: ['prom-client', 'node:'],
   },
   ...HEALTH_RULES.map((folder) => ({ folder, imports: ['model'], isPure: true })),
+  { folder: 'health', imports: ['model', 'lib/time'] },
+  {
+    folder: 'health/probes',
+    imports: ['model', 'health', 'rpc/dedicated-channel.ts', 'rpc/health-service.ts'],
+    packages: ['@grpc/grpc-js', 'node:'],
+  },
+  {
+    folder: 'health/local',
+    imports: ['model', 'codec', 'lib/time', 'lib/system-random.ts', 'health'],
+    packages: ['node:'],
+  },
   { folder: 'lifecycle', imports: ['model', 'lib/time'], packages: ['node:'] },
   {
     folder: 'api',
@@ -221,6 +239,12 @@ export const LAYERS: readonly Layer[] = [
       'rpc/error-conversion.ts',
       'rpc/message-types.ts',
     ],
+    types: SERVICE_INTERFACES,
+    packages: ['node:'],
+  },
+  {
+    folder: 'health/member',
+    imports: ['model', 'admission', 'codec', 'api', 'health'],
     types: SERVICE_INTERFACES,
     packages: ['node:'],
   },
@@ -301,6 +325,7 @@ export const LAYERS: readonly Layer[] = [
     imports: [
       'model',
       'lib/time',
+      'health/local',
       'lifecycle',
       'rpc/health-service.ts',
       'client/core/log.ts',
@@ -336,11 +361,6 @@ export const LAYERS: readonly Layer[] = [
       'server/diagnostics/process-limits.ts',
     ],
     packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
-  },
-  {
-    folder: 'cli/check',
-    imports: ['model', 'rpc', 'lifecycle', 'client', 'format', 'cli'],
-    packages: ['@grpc/grpc-js', 'node:'],
   },
   {
     folder: 'cli/backup',
@@ -381,6 +401,7 @@ export const LAYERS: readonly Layer[] = [
       'lib/fs',
       'protocols',
       'security',
+      'health/member',
       'server/main.ts',
       'server/data-dir.ts',
       'server/diagnostics/process-limits.ts',
@@ -484,7 +505,9 @@ const MAY_COMPARE_UP = [
   'catalog/suspect-selection.ts',
   'codec/instance.ts',
   'state/commands/suspect-instances.ts',
-  'cli/check/health-check-runner.ts',
+  'client/registration/registration-manager.ts',
+  'health/local/check-monitor.ts',
+  'integrations/servers/served-app.ts',
   'cli/commands/mirror/kubernetes-source.ts',
   'cli/instance-event-format.ts',
   'cli/explain-suspect-instances.ts',

@@ -11,7 +11,6 @@ import { mapRegistrationFields, type RegistrationFields } from '../../../model/i
 import { UsageError } from '../../errors.js';
 import { probeConnection } from '../../hints/connection-failure.js';
 import {
-  type CheckPlan,
   parseBasePath,
   parseCount,
   parseHost,
@@ -20,17 +19,13 @@ import {
   parseState,
   parseTag,
 } from '../../option-parsers.js';
+import type { CheckFlags } from './checks.js';
 
-export interface RegisterFlags {
+export interface RegisterFlags extends CheckFlags {
   readonly port?: number | 'auto';
   readonly id?: string;
   readonly advertise?: string;
   readonly state?: api.InstanceState;
-  readonly check?: CheckPlan;
-  readonly checkInterval: number;
-  readonly checkTimeout: number;
-  readonly checkRise: number;
-  readonly checkFall: number;
   readonly static?: true;
   readonly sessionTimeout?: number;
   readonly grace?: number;

@@ -18,6 +18,7 @@ import { isLoopback } from '../../../lib/net/address.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
+import type { PeriodicCheck } from '../../../model/periodic-check.js';
 import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';
@@ -31,6 +32,7 @@ import {
   parseAdvertised,
   parseCheck,
   parseDurationOption,
+  parseHeader,
   parseName,
   parsePort,
   parsePositiveInteger,
@@ -48,6 +50,7 @@ import {
   validateFlagCombination,
   waitForOpenPort,
 } from './arguments.js';
+import { toPeriodicChecks } from './checks.js';
 
 const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
@@ -57,10 +60,11 @@ connections. Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the
 COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
 Without COMMAND the instance stays registered until Ctrl-C.
 
-With --check: STARTING until the first success, UP after --check-rise successes in a row, DOWN after
---check-fall failures in a row. http(s):// succeeds with a status of 2xx (redirects are not followed,
-certificates are not verified), tcp:// when it connects, grpc:// when grpc.health.v1 reports SERVING. Without a
-host (/health, :8081/health) the instance's own address is checked.
+With --check: STARTING until every check has succeeded, UP after --check-rise successes in a row, DOWN after
+--check-fall failures in a row of any check. http(s):// succeeds with a status of 2xx, or with 429, which is a
+warning; tcp:// when it connects; grpc(s):// when grpc.health.v1 reports SERVING. Redirects are not followed, and
+certificates are not verified. Without a host (/health, :8081/health) the instance's own address is checked.
+The start of a failed response becomes the check's output, which every reader of the service can see.
 
 With --static this command returns immediately and the instance stays until \`rollcall deregister\`. With --check
 as well, the command keeps running and keeps the state up to date.`;
@@ -75,6 +79,8 @@ export function addRegister(program: Command): void {
     );
   addInstanceOptions(command);
   command
+    .option('--check-method <method>', 'method of the HTTP checks; default: GET')
+    .option('--check-header <header>', '"name: value" for the HTTP checks, repeatable', parseHeader)
     .duration('--check-interval <duration>', 'time between health checks', 5_000)
     .duration('--check-timeout <duration>', 'timeout of each health check', 2_000)
     .option('--check-rise <n>', 'consecutive successes that mark it UP', parsePositiveInteger, 2)
@@ -113,7 +119,8 @@ export function addRegister(program: Command): void {
  * top of the help.
  */
 function addInstanceOptions(command: Command): void {
-  const checkHelp = 'health check: http(s)://…, tcp://…, grpc://…, :8081/health or /health';
+  const checkHelp =
+    'health check: http(s)://…, tcp://…, grpc(s)://…, :8081/health or /health, repeatable';
   const { tags, address, ...otherOptions } = FIELD_OPTIONS;
   command
     .option('--port <port>', 'port of the server: a number, auto, or $PORT', (text) =>
@@ -138,6 +145,7 @@ function addInstanceOptions(command: Command): void {
 async function runRegister(command: Command, request: RegisterInvocation): Promise<void> {
   validateFlagCombination(request);
   const { commandLine, flags } = request;
+  const checks = toPeriodicChecks(flags);
   const isWrapped = commandLine.length > 0 && flags.dryRun !== true;
   if (isWrapped) execInitShellIfPid1();
   const port = await choosePort(request);
@@ -147,7 +155,7 @@ async function runRegister(command: Command, request: RegisterInvocation): Promi
       const { dryRun } = await import('./dry-run.js');
       return dryRun(client, registerArgs, resolveEndpoints(command).join(', '));
     }
-    const reportHealth = await createCheckReporter(flags, registerArgs);
+    const reportHealth = await createCheckReporter(checks, registerArgs);
     if (!isWrapped) return registerExistingServer(client, registerArgs, reportHealth);
     const { code, signal } = await runAndRegister(client, commandLine, registerArgs, reportHealth);
     if (code !== 0) throw new Exit(code, '', '', signal);
@@ -173,22 +181,24 @@ async function registerExistingServer(
 }
 
 async function createCheckReporter(
-  flags: RegisterFlags,
+  checks: readonly PeriodicCheck[],
   registerArgs: RegisterArgs,
 ): Promise<HealthReporter | undefined> {
-  const { check, checkInterval, checkTimeout, checkRise, checkFall } = flags;
-  if (check === undefined) return undefined;
-  const { runHealthCheck } = await import('../../check/health-check-runner.js');
-  return (registration, signal) => {
-    const checkOptions = {
-      target: check(resolveListenAddress(registration.instance, registerArgs)),
-      intervalMs: checkInterval,
-      timeoutMs: checkTimeout,
-      rise: checkRise,
-      fall: checkFall,
-      log: (text: string) => logRegistration(registration, text),
-    };
-    return runHealthCheck(registration, checkOptions, signal);
+  if (checks.length === 0) return undefined;
+  const { CheckMonitor } = await import('../../../health/local/check-monitor.js');
+  return async (registration, signal) => {
+    const monitor = new CheckMonitor({
+      checks,
+      getEndpoint: () => resolveListenAddress(registration.instance, registerArgs),
+      log: (_, text) => logRegistration(registration, text),
+    });
+    monitor.stopOn(signal);
+    monitor.stopOn(registration.signal);
+    monitor.reportTo({
+      reportCheck: (check, options) => registration.reportCheck(check, options),
+      markStarted: (options) => registration.setState('UP', options),
+    });
+    await monitor.start();
   };
 }
 
@@ -254,7 +264,6 @@ async function runAndRegister(
   const { service, target, options } = registerArgs;
   const registrationLoop = new RegistrationLoop({
     register: (overrides) => client.register(service, target, { ...options, ...overrides }),
-    state: 'STARTING',
     log: createStderrLogger(service),
   });
   const rejectionSignal = await awaitInitialResponse(registrationLoop);
@@ -459,10 +468,9 @@ async function warnIfSlowToListen(
 ): Promise<void> {
   await sleep(SLOW_START_WARNING_MS, undefined, { signal }).catch(() => {});
   if (signal.aborted) return;
-  const { probe } = await import('../../check/health-probes.js');
-  const probeSignal = AbortSignal.any([signal, AbortSignal.timeout(SLOW_START_WARNING_MS)]);
+  const { findConnectError } = await import('../../../health/probes/probe.js');
   const probes = hosts.map(async (host) => {
-    const probeError = await probe({ type: 'tcp', host, port }, probeSignal);
+    const probeError = await findConnectError({ host, port }, SLOW_START_WARNING_MS, signal);
     return `${host}: ${probeError ?? 'connected'}`;
   });
   const probeResults = (await Promise.all(probes)).join(', ');

@@ -89,6 +89,26 @@ describe('an already running server', () => {
     await waitForState('http', undefined);
   });
 
+  it('`register` runs every --check with its method and headers, and reports the output of the failing one', async () => {
+    let isDatabaseUp = true;
+    const port = await startHttpServer(({ url, method, headers }, response) => {
+      if (method !== 'POST' || headers['x-key'] !== 'k') response.writeHead(403).end();
+      else if (url === '/live' || isDatabaseUp) response.end();
+      else response.writeHead(503).end('database unreachable');
+    });
+    const urls = ['/live', '/ready?token=secret', `tcp://127.0.0.1:${port}`];
+    const flags = ['--check-method', 'POST', '--check-header', 'X-Key: k'];
+    register('several', port, ...urls.flatMap((url) => ['--check', url]), ...flags);
+    await waitForState('several', 'UP');
+    isDatabaseUp = false;
+    await waitForState('several', 'DOWN');
+    const checks = (await client.instances('several')).instances[0]!.checks!;
+    expect(checks).toHaveLength(3);
+    expect(checks.filter(({ status }) => status !== 'passing')).toMatchObject([
+      { id: '/ready', kind: 'http', status: 'critical', output: '503: database unreachable' },
+    ]);
+  });
+
   it('`register --check tcp://` sets UP and DOWN from whether the port accepts connections', async () => {
     const port = await findClosedPort();
     register('tcp', port, '--check', `tcp://127.0.0.1:${port}`);

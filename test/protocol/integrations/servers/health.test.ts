@@ -4,10 +4,10 @@
  */
 import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import {
-  HealthCheck,
-  type HealthCheckOptions,
-} from '../../../../src/integrations/servers/served-app.js';
+import { CheckMonitor } from '../../../../src/health/local/check-monitor.js';
+import { listPeriodicChecks } from '../../../../src/integrations/servers/served-app.js';
+import type { CheckFunction } from '../../../../src/model/periodic-check.js';
+import { firstChoice } from '../../../support/client/test-time.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
 import { useServeFixture } from '../../../support/integrations/servers/setup.js';
@@ -18,15 +18,16 @@ describe('the health check loop', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  function setUp(check: HealthCheckOptions['check']) {
+  function setUp(check: CheckFunction) {
     const results: boolean[] = [];
     const errors: string[] = [];
-    const health = new HealthCheck({
-      check,
-      intervalMs: INTERVAL_MS,
-      failures: 2,
-      onStatusChange: (isUp) => void results.push(isUp),
-      onFailure: (error) => void errors.push((error as Error).message),
+    const health = new CheckMonitor({
+      checks: listPeriodicChecks({ health: check, healthIntervalMs: INTERVAL_MS }),
+      getEndpoint: () => expect.unreachable(),
+      log: () => {},
+      onStateChange: (state) => void results.push(state === 'UP'),
+      onFunctionError: (error) => void errors.push((error as Error).message),
+      random: firstChoice,
     });
     return { health, results, errors };
   }
@@ -56,14 +57,15 @@ describe('the health check loop', () => {
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
     expect(errors).toEqual(['thrown', 'rejected', expect.any(String)]);
     expect(errors[2]).toMatchInlineSnapshot(`"the health check did not return true"`);
-    expect(results).toEqual([false]);
+    expect([health.state, health.reports]).toMatchObject(['STARTING', [{ status: 'critical' }]]);
+    expect(results).toEqual([]);
     health.stop();
   });
 
   test('a hanging health check is aborted after one interval, and a later check can succeed', async () => {
     const signals: AbortSignal[] = [];
     const concurrentCounts: number[] = [];
-    const { health, results, errors } = setUp(({ signal }) => {
+    const { health, results } = setUp(({ signal }) => {
       signals.push(signal);
       concurrentCounts.push(signals.filter(({ aborted }) => !aborted).length);
       return signals.length > 3 || new Promise<boolean>(() => undefined);
@@ -71,12 +73,15 @@ describe('the health check loop', () => {
     const first = health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS);
     await first;
-    expect(results).toEqual([]);
+    expect(health.reports).toEqual([]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS);
-    expect(results).toEqual([false]);
+    const timeoutMessage = mentioning(String(INTERVAL_MS));
+    expect(health.reports).toMatchObject([{ status: 'critical', output: timeoutMessage }]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
-    expect(results).toEqual([false, true]);
-    expect(errors).toEqual(Array(3).fill(mentioning(String(INTERVAL_MS))));
+    expect(results).toEqual([true]);
+    expect(signals.slice(0, 3).map(({ reason }) => reason.message)).toEqual(
+      Array(3).fill(timeoutMessage),
+    );
     expect(concurrentCounts.slice(0, 4)).toEqual([1, 1, 1, 1]);
     health.stop();
   });
@@ -88,10 +93,10 @@ describe('the health check loop', () => {
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
     resolvers[0]!(true);
     await vi.advanceTimersByTimeAsync(0);
-    expect(results).toEqual([false]);
+    expect([results, health.reports]).toMatchObject([[], [{ status: 'critical' }]]);
     resolvers[2]!(true);
     await vi.advanceTimersByTimeAsync(0);
-    expect(results).toEqual([false, true]);
+    expect(results).toEqual([true]);
     health.stop();
   });
 
@@ -145,11 +150,27 @@ describe('health check results in the catalog', () => {
       throw new Error('thrown');
     };
     const logger = { debug: fail, info: fail, warn: fail, error: async () => fail() };
-    const options = { health: fail, healthIntervalMs: 20, logger };
+    let runs = 0;
+    const options = { health: () => ++runs === 1 || fail(), healthIntervalMs: 20, logger };
     const running = await stage.serve('throwing', server(), options);
     await waitForState('throwing', 'DOWN');
+    expect((await stage.find('throwing'))?.checks).toMatchObject([
+      { id: 'health', kind: 'custom', status: 'critical', output: 'thrown' },
+    ]);
     await running.stop();
     expect(running.registration?.state).toBe('CLOSED');
+  });
+
+  test('`serve` registers with the results of its probes and of reported checks', async () => {
+    const checks = [{ id: 'self', probe: '/' }, { id: 'cache', status: 'warning' } as const];
+    await stage.serve('probed', server(), { checks });
+    expect(await stage.find('probed')).toMatchObject({
+      state: 'UP',
+      checks: [
+        { id: 'cache', status: 'warning' },
+        { id: 'self', kind: 'http', output: '200 OK' },
+      ],
+    });
   });
 
   test('without a health check, an instance has the state that the application sets', async () => {

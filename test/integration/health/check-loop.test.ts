@@ -4,7 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
-import { runCheckLoop } from '../../../src/lifecycle/health-check-loop.js';
+import { abandonOnAbort, type Check, runCheck } from '../../../src/health/check-loop.js';
 
 const ECHO_WORKER_SOURCE =
   "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";
@@ -12,7 +12,7 @@ const ECHO_WORKER_SOURCE =
 test('a health check response that arrives while the event loop is blocked does not count as a timeout', async () => {
   const server = new Worker(ECHO_WORKER_SOURCE, { eval: true });
   onTestFinished(async () => void (await server.terminate()));
-  const runCheck = () =>
+  const echo = () =>
     new Promise<string>((resolve) => {
       server.once('message', resolve);
       server.postMessage('well');
@@ -20,14 +20,10 @@ test('a health check response that arrives while the event loop is blocked does 
       // before the response has been read. This is where a busy process usually stalls.
       setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000));
     });
-  const controller = new AbortController();
-  const results: unknown[] = [];
-  const onResult = (result: unknown, isLate: boolean): number => {
-    results.push(result, isLate);
-    controller.abort();
-    return 0;
+  const check: Check = async (signal) => {
+    return { status: 'passing', output: await abandonOnAbort(echo, signal) };
   };
   await new Promise((resolve) => server.once('online', resolve));
-  await runCheckLoop({ runCheck, timeoutMs: 500, onResult }, controller.signal);
-  expect(results).toEqual([{ status: 'fulfilled', value: 'well' }, false]);
+  const result = await runCheck(check, 500, new AbortController().signal);
+  expect(result).toEqual({ status: 'passing', output: 'well' });
 });

@@ -4,12 +4,24 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { HealthStateTracker } from '../../../../src/cli/check/health-check-runner.js';
+import { HealthStateTracker } from '../../../src/health/local/health-state.js';
 
-function runChecks(results: string, thresholds = { rise: 2, fall: 3 }): string[] {
-  const tracker = new HealthStateTracker(thresholds);
-  return [...results].map((result) => tracker.report(result === '+'));
+const createTracker = (rise: number, fall: number) =>
+  new HealthStateTracker({ successesBeforePassing: rise, failuresBeforeCritical: fall });
+const toResult = (hasPassed: boolean) =>
+  ({ status: hasPassed ? 'passing' : 'critical', output: '' }) as const;
+
+function runChecks(results: string): string[] {
+  const tracker = createTracker(2, 3);
+  return [...results].map((result) => tracker.record(toResult(result === '+')));
 }
+
+it('a warning counts as a success, and becomes the result of the check', () => {
+  const tracker = createTracker(2, 3);
+  const warning = { status: 'warning', output: '429' } as const;
+  tracker.record(toResult(true));
+  expect([tracker.record(warning), tracker.result]).toEqual(['UP', warning]);
+});
 
 it.each([
   ['+', ['STARTING'], 'one success is not enough'],
@@ -36,10 +48,10 @@ it('a health-checked instance changes to UP only after the configured number of 
   });
   fc.assert(
     fc.property(results, thresholds, (list, { rise, fall }) => {
-      const tracker = new HealthStateTracker({ rise, fall });
+      const tracker = createTracker(rise, fall);
       let previousState = tracker.state;
       for (const [i, isHealthy] of list.entries()) {
-        const state = tracker.report(isHealthy);
+        const state = tracker.record(toResult(isHealthy));
         const threshold = isHealthy ? rise : fall;
         const recentResults = list.slice(Math.max(0, i + 1 - threshold), i + 1);
         const thresholdReached =

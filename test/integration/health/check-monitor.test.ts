@@ -1,58 +1,59 @@
 /**
- * Tests the health check runner with real servers and a fake registration that records state
+ * Tests the health check monitor with real servers and a fake registration that records state
  * updates. The runner reports each state change to the catalog once and retries an update that
  * failed. Probes never overlap, and a server that hangs counts as failing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import {
-  type CheckedRegistration,
-  type CheckOptions,
-  runHealthCheck,
-} from '../../../../src/cli/check/health-check-runner.js';
-import type { CheckTarget } from '../../../../src/cli/option-parsers.js';
-import type { Instance, InstanceState } from '../../../../src/client/index.js';
-import { RollcallError } from '../../../../src/model/errors.js';
-import { startHttpServer, startUnresponsiveServer } from '../../../support/cli/check/servers.js';
-import { mentioning } from '../../../support/errors.js';
-import { instance } from '../../../support/instance.js';
+import { CheckMonitor, type CheckSink } from '../../../src/health/local/check-monitor.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import type { CheckReport } from '../../../src/model/health-check.js';
+import type { InstanceState } from '../../../src/model/instance.js';
+import type { PeriodicCheck } from '../../../src/model/periodic-check.js';
+import { startHttpServer, startUnresponsiveServer } from '../../support/cli/check/servers.js';
+import { mentioning } from '../../support/errors.js';
 
-/** Fake for the part of a registration that the health check runner uses. */
-class FakeRegistration implements CheckedRegistration {
+/** Fake registration that records the state that each write gives a started instance. */
+class FakeRegistration implements CheckSink {
   readonly #abortController = new AbortController();
-  readonly signal = this.#abortController.signal;
   readonly reportedStates: InstanceState[] = [];
+  readonly checks = new Map<string, CheckReport>();
   readonly logLines: string[] = [];
   failuresLeft = 0;
 
-  async setState(state: InstanceState): Promise<Instance> {
+  async reportCheck(check: CheckReport) {
     if (this.failuresLeft-- > 0) throw new RollcallError('TIMEOUT', 'no', { outcome: 'unknown' });
-    this.reportedStates.push(state);
-    return instance({ state });
+    this.checks.set(check.id, check);
+    return this.reportedStates.length > 0 ? this.markStarted() : { revision: 1 };
+  }
+
+  async markStarted() {
+    const isDown = [...this.checks.values()].some(({ status }) => status === 'critical');
+    this.reportedStates.push(isDown ? 'DOWN' : 'UP');
+    return { revision: 1 };
   }
 
   end(): void {
     this.#abortController.abort();
   }
 
-  runCheck(target: CheckTarget, overrides: Partial<CheckOptions> = {}): Promise<void> {
-    const log = (text: string): void => void this.logLines.push(text);
-    const timing = { intervalMs: 10, timeoutMs: 100, rise: 2, fall: 2 };
+  runCheck(probes: string | string[], overrides: Partial<PeriodicCheck> = {}): Promise<void> {
+    const timing = { intervalMs: 10, timeoutMs: 100, successesBeforePassing: 2 };
+    const monitor = new CheckMonitor({
+      checks: [probes].flat().map((probe, i) => ({ ...timing, id: `c${i}`, probe, ...overrides })),
+      getEndpoint: () => ({ address: '127.0.0.1', port: 1, protocol: 'http' }),
+      log: (_, text) => void this.logLines.push(text),
+    });
     onTestFinished(() => this.end());
-    return runHealthCheck(
-      this,
-      { target, ...timing, log, ...overrides },
-      new AbortController().signal,
-    );
+    monitor.stopOn(this.#abortController.signal);
+    monitor.reportTo(this);
+    return monitor.start();
   }
 }
 
-const httpTarget = (port: number): CheckTarget => ({
-  type: 'http',
-  url: `http://127.0.0.1:${port}/`,
-});
+const httpTarget = (port: number): string => `http://127.0.0.1:${port}/`;
 
-it('the check runner reports each state change once and logs the reason', async () => {
+it('the check monitor reports each state change once and logs the reason', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const registration = new FakeRegistration();
@@ -65,7 +66,7 @@ it('the check runner reports each state change once and logs the reason', async 
   expect(registration.logLines).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
 });
 
-it('the health check runner keeps the instance state when results alternate too quickly to reach the consecutive success or failure threshold', async () => {
+it('the health check monitor keeps the instance state when results alternate too quickly to reach the consecutive success or failure threshold', async () => {
   let requestCount = 0;
   const port = await startHttpServer((_, response) => {
     requestCount++;
@@ -77,7 +78,7 @@ it('the health check runner keeps the instance state when results alternate too 
   expect(registration.reportedStates).toEqual([]);
 });
 
-it('the check runner marks a hanging server DOWN and never overlaps probes', async () => {
+it('the check monitor marks a hanging server DOWN and never overlaps probes', async () => {
   let isHung = false;
   let openRequests = 0;
   let maxOpenRequests = 0;
@@ -95,7 +96,7 @@ it('the check runner marks a hanging server DOWN and never overlaps probes', asy
   expect(registration.logLines.join()).toContain('40ms');
 });
 
-it('the check runner retries a state update that timed out, and logs the error once', async () => {
+it('the check monitor retries a state update that timed out, and logs the error once', async () => {
   const port = await startHttpServer((_, response) => response.end());
   const registration = new FakeRegistration();
   registration.failuresLeft = 3;
@@ -104,7 +105,7 @@ it('the check runner retries a state update that timed out, and logs the error o
   expect(registration.logLines.filter((text) => text.includes('TIMEOUT'))).toHaveLength(1);
 });
 
-it('the check runner sends UP again when the server recovers after a DOWN update timed out', async () => {
+it('the check monitor sends UP again when the server recovers after a DOWN update timed out', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const registration = new FakeRegistration();
@@ -119,16 +120,16 @@ it('the check runner sends UP again when the server recovers after a DOWN update
   await expect.poll(() => registration.reportedStates.length).toBeGreaterThan(1);
 });
 
-it('the check runner logs once that a STARTING server fails, and never marks it DOWN before it was healthy', async () => {
+it('the check monitor logs once that a STARTING server fails, and never marks it DOWN before it was healthy', async () => {
   const port = await startUnresponsiveServer();
   const registration = new FakeRegistration();
-  void registration.runCheck({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
+  void registration.runCheck(httpTarget(port), { timeoutMs: 10 });
   await expect.poll(() => registration.logLines).toEqual([mentioning('STARTING', '10ms')]);
   await sleep(0);
   expect(registration.reportedStates).toEqual([]);
 });
 
-it('the check runner logs each new failure reason once, in both STARTING and DOWN', async () => {
+it('the check monitor logs each new failure reason once, in both STARTING and DOWN', async () => {
   let status: number | undefined;
   const port = await startHttpServer((request, response) => {
     if (status === undefined) request.destroy();
@@ -140,7 +141,7 @@ it('the check runner logs each new failure reason once, in both STARTING and DOW
     expect.poll(() => registration.logLines.at(-1)).toEqual(mentioning(...values));
   await waitForLogLine('STARTING');
   expect(registration.logLines[0]).toMatchInlineSnapshot(
-    `"is still STARTING: health check fails: connection reset"`,
+    `"is still STARTING: check c0 is critical: connection reset, rev 1"`,
   );
   status = 404;
   await waitForLogLine('STARTING', '404');
@@ -151,16 +152,46 @@ it('the check runner logs each new failure reason once, in both STARTING and DOW
   status = 503;
   await waitForLogLine('DOWN', '503');
   expect(registration.logLines.at(-1)).toMatchInlineSnapshot(
-    `"is still DOWN: health check fails: responded with status 503"`,
+    `"is still DOWN: check c0 is critical: 503 Service Unavailable"`,
   );
   expect(registration.logLines).toHaveLength(5);
 });
 
-it('the check runner stops during a probe when the registration ends', async () => {
+it('the check monitor stops during a probe when the registration ends', async () => {
   const port = await startUnresponsiveServer();
   const registration = new FakeRegistration();
   const checkLoop = registration.runCheck(httpTarget(port), { timeoutMs: 60_000 });
   registration.end();
   await checkLoop;
+  expect(registration.reportedStates).toEqual([]);
+});
+
+it('an instance with two checks is STARTING until both have passed, and DOWN when one fails', async () => {
+  const statuses: Record<string, number> = { '/a': 200, '/b': 503 };
+  const port = await startHttpServer(({ url }, response) =>
+    response.writeHead(statuses[url!]!).end(),
+  );
+  const registration = new FakeRegistration();
+  void registration.runCheck([`:${port}/a`, `:${port}/b`]);
+  await expect.poll(() => registration.checks.size).toBe(2);
+  expect(registration.reportedStates).toEqual([]);
+  statuses['/b'] = 429;
+  await expect.poll(() => registration.reportedStates).toEqual(['UP']);
+  statuses['/a'] = 500;
+  await expect.poll(() => registration.reportedStates).toEqual(['UP', 'DOWN']);
+  expect(Object.fromEntries(registration.checks)).toEqual({
+    c0: { id: 'c0', kind: 'http', status: 'critical', output: '500 Internal Server Error' },
+    c1: { id: 'c1', kind: 'http', status: 'warning', output: '429 Too Many Requests' },
+  });
+});
+
+it('a monitor that is stopped during its first report does not mark the instance UP', async () => {
+  const registration = new FakeRegistration();
+  registration.reportCheck = async () => {
+    registration.end();
+    return { revision: 1 };
+  };
+  await registration.runCheck('', { probe: () => true, successesBeforePassing: 1 });
+  await sleep(0);
   expect(registration.reportedStates).toEqual([]);
 });

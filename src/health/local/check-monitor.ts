@@ -1,0 +1,266 @@
+/**
+ * Runs the health checks of a registering program, for `rollcall register`, `register` and `serve`.
+ * It reports each change of a check's status, and ends the instance's STARTING state once no check
+ * is starting. The checks run whether or not the cluster is reachable.
+ */
+import { setMaxListeners } from 'node:events';
+import { inspect } from 'node:util';
+import type { Random, Time } from '../../lib/environment.js';
+import { systemRandom } from '../../lib/system-random.js';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import type { CheckKind, CheckReport, CheckResult, CheckStatus } from '../../model/health-check.js';
+import type { CheckFunction, PeriodicCheck } from '../../model/periodic-check.js';
+import { abandonOnAbort, type Check, runCheck, runPeriodically } from '../check-loop.js';
+import { CHECK_STARTING_INTERVAL_MS } from '../limits.js';
+import { type InstanceEndpoint, parseProbeUrl } from '../probe-target.js';
+import { createResult } from '../probes/probe-policy.js';
+import { toProbeSettings } from './check-options.js';
+import { type CheckedState, HealthStateTracker } from './health-state.js';
+
+const INTERVAL_MS_DEFAULT = 5_000;
+const TIMEOUT_MS_DEFAULT = 2_000;
+const FAILURES_DEFAULT = 2;
+/** The timeout of a write to the cluster. A failed write is repeated after the next result. */
+const REPORT_TIMEOUT_MS = 2_000;
+/** The random jitter of an interval, so that many checks of one server spread out. */
+const JITTER_PERCENT = 10;
+
+interface WriteOptions {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+interface WriteResult {
+  readonly revision: number;
+}
+
+/** The registration that receives the results. */
+export interface CheckSink {
+  reportCheck(check: Omit<CheckReport, 'timedOut'>, options: WriteOptions): Promise<WriteResult>;
+  /** Changes the instance's own state to UP, if it is still STARTING. */
+  markStarted(options: WriteOptions): Promise<WriteResult>;
+}
+
+export interface CheckMonitorOptions {
+  readonly checks: readonly PeriodicCheck[];
+  /** Returns the address on which the server listens, for URLs without a host. */
+  readonly getEndpoint: () => InstanceEndpoint;
+  /** Logs a message whose subject is the instance, such as "DOWN: check db: 503, rev 7". */
+  readonly log: (level: 'info' | 'warn', text: string) => void;
+  /** Called when the state that the checks give the instance changes. */
+  readonly onStateChange?: (state: CheckedState) => void;
+  /** Called with the error of each failed run of a check function. */
+  readonly onFunctionError?: (error: unknown) => void;
+  readonly random?: Random;
+}
+
+interface MonitoredCheck {
+  readonly options: PeriodicCheck;
+  readonly kind: CheckKind;
+  readonly run: Check;
+  readonly tracker: HealthStateTracker;
+  readonly failuresBeforeCritical: number;
+  /** The status that the cluster confirmed. Undefined before that, and after a failed write. */
+  reportedStatus?: CheckStatus | undefined;
+  /**
+   * The output of the latest result, and how often it was repeated. It can change while the status
+   * does not, for example from "connection refused" to a persistent 404.
+   */
+  latestOutput?: string;
+  repeatCount: number;
+  loggedOutput?: string;
+  couldRun: boolean;
+}
+
+/** Unlike those of `systemTime`, these timers follow the fake timers of an application's test. */
+const TIMERS: Pick<Time, 'after'> = {
+  after: (ms, callback) => {
+    const timer = setTimeout(callback, ms).unref();
+    return () => clearTimeout(timer);
+  },
+};
+
+export class CheckMonitor {
+  readonly #options: CheckMonitorOptions;
+  readonly #checks: readonly MonitoredCheck[];
+  readonly #stopController = new AbortController();
+  #sink: CheckSink | undefined;
+  #isMarkedStarted = false;
+  #isSyncing = false;
+  #needsSync = false;
+  #hasSyncFailed = false;
+
+  /** The checks must have passed `validatePeriodicChecks`. */
+  constructor(options: CheckMonitorOptions) {
+    this.#options = options;
+    this.#checks = options.checks.map((check) => {
+      const { successesBeforePassing = 1, failuresBeforeCritical = FAILURES_DEFAULT } = check;
+      const tracker = new HealthStateTracker({ successesBeforePassing, failuresBeforeCritical });
+      const progress = { tracker, failuresBeforeCritical, repeatCount: 0, couldRun: true };
+      return { ...progress, ...createCheck(check, options), options: check };
+    });
+    // Each check listens to the signal while it runs and while it waits.
+    setMaxListeners(0, this.#stopController.signal);
+  }
+
+  get state(): CheckedState {
+    const states = this.#checks.map(({ tracker }) => tracker.state);
+    if (states.includes('STARTING')) return 'STARTING';
+    return states.includes('DOWN') ? 'DOWN' : 'UP';
+  }
+
+  /** The checks that have a status, for a registration that is about to be made. */
+  get reports(): Omit<CheckReport, 'timedOut'>[] {
+    return this.#checks.flatMap((check) => toReport(check) ?? []);
+  }
+
+  /** Starts the checks. Resolves when each has run once, or when the monitor is stopped. */
+  async start(): Promise<void> {
+    await Promise.all(this.#checks.map((check) => this.#startLoop(check)));
+  }
+
+  /** Starts reporting to a registration. */
+  reportTo(sink: CheckSink): void {
+    this.#sink = sink;
+    void this.#sync();
+  }
+
+  stop(): void {
+    this.#stopController.abort();
+  }
+
+  /** Stops the monitor as soon as the signal aborts. */
+  stopOn(signal: AbortSignal): void {
+    if (signal.aborted) this.stop();
+    else signal.addEventListener('abort', () => this.stop(), { once: true });
+  }
+
+  #startLoop(check: MonitoredCheck): Promise<void> {
+    const schedule = { time: TIMERS, getIntervalMs: () => this.#getIntervalMs(check) };
+    return new Promise((resolve) => {
+      const run = () => this.#run(check).then(resolve);
+      void runPeriodically(run, schedule, this.#stopController.signal).then(resolve);
+    });
+  }
+
+  #getIntervalMs({ options, tracker }: MonitoredCheck): number {
+    const { intervalMs = INTERVAL_MS_DEFAULT } = options;
+    const { random = systemRandom } = this.#options;
+    const maxMs = tracker.state === 'STARTING' ? CHECK_STARTING_INTERVAL_MS : TIMER_MS_MAX;
+    const percent = 100 - JITTER_PERCENT + random.below(2 * JITTER_PERCENT + 1);
+    return Math.min((intervalMs * percent) / 100, maxMs);
+  }
+
+  async #run(check: MonitoredCheck): Promise<void> {
+    const { signal } = this.#stopController;
+    const { id, timeoutMs = TIMEOUT_MS_DEFAULT } = check.options;
+    const result = await runCheck(check.run, timeoutMs, signal).catch(({ message }: Error) => {
+      if (check.couldRun && !signal.aborted)
+        this.#options.log('warn', `cannot run check ${id}: ${message}`);
+    });
+    check.couldRun = result !== undefined;
+    if (result === undefined || signal.aborted) return;
+    const previousState = this.state;
+    check.tracker.record(result);
+    if (this.state !== previousState) this.#options.onStateChange?.(this.state);
+    this.#logNewFailure(check, result);
+    void this.#sync();
+  }
+
+  /** Logs a persistent new output of a critical check, which the cluster does not record. */
+  #logNewFailure(check: MonitoredCheck, { status, output }: CheckResult): void {
+    check.repeatCount = output === check.latestOutput ? check.repeatCount + 1 : 1;
+    check.latestOutput = output;
+    if (status !== 'critical' || check.reportedStatus !== 'critical') return;
+    if (check.repeatCount < check.failuresBeforeCritical || output === check.loggedOutput) return;
+    check.loggedOutput = output;
+    this.#options.log('warn', `is still ${this.state}: ${describeResult(toReport(check)!)}`);
+  }
+
+  /** Sends one write at a time, so that a slow cluster does not delay the checks. */
+  async #sync(): Promise<void> {
+    this.#needsSync = true;
+    const sink = this.#sink;
+    if (sink === undefined || this.#isSyncing) return;
+    this.#isSyncing = true;
+    while (this.#needsSync && !this.#stopController.signal.aborted) {
+      this.#needsSync = false;
+      await this.#writeChanges(sink);
+    }
+    this.#isSyncing = false;
+  }
+
+  /** Writes the checks before the state, so that an instance that is DOWN is never listed as UP. */
+  async #writeChanges(sink: CheckSink): Promise<void> {
+    const { signal } = this.#stopController;
+    const writeOptions = { timeoutMs: REPORT_TIMEOUT_MS, signal };
+    const { state } = this;
+    const changes = this.#checks.flatMap((check) => {
+      const report = toReport(check);
+      return report && report.status !== check.reportedStatus ? [{ check, report }] : [];
+    });
+    const endsStartup = state !== 'STARTING' && !this.#isMarkedStarted;
+    if (changes.length === 0 && !endsStartup) return;
+    const reports = changes.length > 0 ? changes.map(({ report }) => report) : this.reports;
+    const prefix = state === 'STARTING' ? 'is still ' : '';
+    const text = `${prefix}${state}: ${reports.map(describeResult).join('; ')}`;
+    try {
+      let revision = 0;
+      for (const { check, report } of changes) {
+        signal.throwIfAborted();
+        check.reportedStatus = undefined;
+        ({ revision } = await sink.reportCheck(report, writeOptions));
+        check.reportedStatus = report.status;
+        check.loggedOutput = report.output;
+      }
+      // A shutdown may have begun meanwhile, whose DRAINING state must stay.
+      signal.throwIfAborted();
+      if (endsStartup) ({ revision } = await sink.markStarted(writeOptions));
+      this.#isMarkedStarted ||= endsStartup;
+      this.#hasSyncFailed = false;
+      this.#options.log(state === 'UP' ? 'info' : 'warn', `${text}, rev ${revision}`);
+    } catch (error) {
+      const reason = (error as Error).message;
+      if (!this.#hasSyncFailed && !signal.aborted)
+        this.#options.log('warn', `${text}; not yet reported to the cluster: ${reason}`);
+      this.#hasSyncFailed = true;
+    }
+  }
+}
+
+function toReport({ options, kind, tracker }: MonitoredCheck) {
+  const { result } = tracker;
+  return result && { id: options.id, kind, status: result.status, output: result.output };
+}
+
+function describeResult({ id, status, output }: CheckReport): string {
+  return `check ${id} is ${status}${output === '' ? '' : `: ${output}`}`;
+}
+
+function createCheck(
+  check: PeriodicCheck,
+  { getEndpoint, onFunctionError }: CheckMonitorOptions,
+): Pick<MonitoredCheck, 'kind' | 'run'> {
+  const { probe } = check;
+  if (typeof probe === 'function')
+    return { kind: 'custom', run: createFunctionCheck(probe, onFunctionError) };
+  const getTarget = () => parseProbeUrl(probe, getEndpoint(), toProbeSettings(check))!;
+  // Programs that have only check functions do not load the network probes.
+  const probes = import('../probes/probe.js');
+  const run: Check = async (signal) => (await probes).createProbe(getTarget())(signal);
+  return { kind: getTarget().kind, run };
+}
+
+function createFunctionCheck(check: CheckFunction, onError?: (error: unknown) => void): Check {
+  return async (signal) => {
+    try {
+      if ((await abandonOnAbort(() => check({ signal }), signal)) === true)
+        return createResult('passing', '');
+      throw new Error('the health check did not return true');
+    } catch (error) {
+      signal.throwIfAborted();
+      onError?.(error);
+      return createResult('critical', error instanceof Error ? error.message : inspect(error));
+    }
+  };
+}
