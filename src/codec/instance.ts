@@ -211,7 +211,10 @@ export function buildInstance(
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
   if (health?.maintenance.length) instance.maintenance = health.maintenance;
-  if (extension && !isClientExtension(extension)) instance.extension = extension;
+  if (extension && !isClientExtension(extension)) {
+    instance.extension = extension;
+    instance.nodeRevision = stat.modifyRevision;
+  }
   return instance;
 }
 

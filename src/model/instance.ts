@@ -123,6 +123,12 @@ export interface Instance extends InstanceSpec {
    */
   readonly extension?: InstanceExtension;
   /**
+   * The revision of the last write of the registration itself, which a change of health does not
+   * raise. Set together with `extension`.
+   * @internal
+   */
+  readonly nodeRevision?: Revision;
+  /**
    * True if the instance may be dead: it timed out or was restored from a backup, and has not
    * registered since. A suspect that timed out is listed only while it is served as a last resort.
    */
@@ -137,7 +143,7 @@ export interface Instance extends InstanceSpec {
 /** Returns the instance without its extension, which must never leave a member. */
 export function toPublicInstance(instance: Instance): Instance {
   if (instance.extension === undefined) return instance;
-  const { extension: _, ...publicFields } = instance;
+  const { extension: _, nodeRevision: __, ...publicFields } = instance;
   return publicFields;
 }
 

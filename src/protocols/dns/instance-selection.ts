@@ -57,15 +57,16 @@ function filterBySelector(
 
 /**
  * If several instances have `role=primary`, chooses the most recently updated one, because a former
- * primary may not know yet that it has lost the role.
+ * primary may not know yet that it has lost the role. A change of health is not an update.
  */
 function selectPrimary(tagged: readonly Instance[]): readonly Instance[] {
   const [firstPrimary, ...otherPrimaries] = tagged.filter(({ tags }) => tags.role === 'primary');
   if (firstPrimary === undefined) return tagged;
+  const updatedAt = ({ nodeRevision, revision }: Instance) => nodeRevision ?? revision;
   return [
     otherPrimaries.reduce(
       (newestPrimary, instance) =>
-        instance.revision > newestPrimary.revision ? instance : newestPrimary,
+        updatedAt(instance) > updatedAt(newestPrimary) ? instance : newestPrimary,
       firstPrimary,
     ),
   ];

@@ -91,6 +91,15 @@ test('the zone consul has an SOA record, and its inner names exist for QNAME min
     });
 });
 
+test('a former primary does not regain the name primary by a change of its health', async () => {
+  const fields = { tags: { role: 'primary' } };
+  const former = await client.register('db', { ...fields, address: '10.0.4.1', port: 1 });
+  const current = await client.register('db', { ...fields, address: '10.0.4.2', port: 2 });
+  await former.reportCheck({ id: 'lag', status: 'warning' });
+  expect(recordData(await query('primary.db.example.internal', 'A'))).toEqual(['10.0.4.2']);
+  await Promise.all([former.close(), current.close()]);
+});
+
 test('an instance with a host name is an SRV target, and has no address record', async () => {
   const registration = await client.register('named', { port: 81, address: 'host.example.com' });
   expect(await query('_named._tcp.consul', 'SRV')).toMatchObject({
