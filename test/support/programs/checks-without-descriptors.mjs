@@ -10,7 +10,7 @@ import { CheckMonitor } from '../../../dist/health/local/check-monitor.js';
 const states = [];
 const messages = [];
 const monitor = new CheckMonitor({
-  checks: [{ id: 'a', probe: process.argv[2], intervalMs: 10 }],
+  checks: [{ id: 'a', probe: process.argv[2], intervalMs: 50, timeoutMs: 30_000 }],
   getEndpoint: () => undefined,
   log: (_, text) => messages.push(text),
 });
@@ -27,15 +27,18 @@ const waitUntil = async (condition) => {
 };
 await waitUntil(() => states.length === 1);
 const descriptors = [];
-try {
-  for (;;) descriptors.push(openSync('/dev/null'));
-} catch (error) {
-  if (error.code !== 'EMFILE') throw error;
-}
-await waitUntil(() => messages.length === 2);
-await sleep(100);
+// A probe that is in progress frees its descriptor later, so take them until a probe finds none.
+await waitUntil(() => {
+  try {
+    for (;;) descriptors.push(openSync('/dev/null'));
+  } catch (error) {
+    if (error.code !== 'EMFILE') throw error;
+  }
+  return messages.length >= 2;
+});
+await sleep(250);
 for (const descriptor of descriptors) closeSync(descriptor);
-await sleep(100);
+await sleep(250);
 monitor.stop();
 process.stdout.write(JSON.stringify({ states, messages }));
 process.exit();
