@@ -27,7 +27,11 @@ import {
   type Reader,
   type View,
 } from '../../support/conformance/readers.js';
-import { SITUATIONS, type Situation } from '../../support/conformance/situations.js';
+import {
+  type ManagedStep,
+  SITUATIONS,
+  type Situation,
+} from '../../support/conformance/situations.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { freePorts } from '../../support/ports.js';
 import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
@@ -119,9 +123,37 @@ async function register(listeners: Listeners, situation: Situation, id: string, 
   expect(response.status, await response.text()).toBe(200);
 }
 
+const consulIdFor = (situation: Situation, id: string) => `${serviceNameFor(situation)}-${id}`;
+
+async function putToConsul({ consul }: Listeners, path: string, body?: object): Promise<void> {
+  const request = { method: 'PUT', body: body === undefined ? null : JSON.stringify(body) };
+  const response = await fetch(`http://${consul}/v1/agent/${path}`, request);
+  expect(response.status, await response.text()).toBe(200);
+}
+
+function registerManaged(listeners: Listeners, situation: Situation, id: string): Promise<void> {
+  return putToConsul(listeners, 'service/register', {
+    Name: serviceNameFor(situation),
+    ID: consulIdFor(situation, id),
+    Address: instanceAddress(situation, id),
+    Port: 80,
+    Check: { TTL: '10m', Status: 'passing' },
+  });
+}
+
+const MANAGED_STEP_PATHS: Readonly<Record<ManagedStep, (consulId: string) => string>> = {
+  beginMaintenance: (consulId) => `service/maintenance/${consulId}?enable=true`,
+  endMaintenance: (consulId) => `service/maintenance/${consulId}?enable=false`,
+  failCheck: (consulId) => `check/fail/service:${consulId}`,
+};
+
 async function registerAll(listeners: Listeners, situations: readonly Situation[]): Promise<void> {
   await Promise.all(
-    situations.flatMap((row) => row.instances.map((id) => register(listeners, row, id))),
+    situations.flatMap((row) =>
+      row.instances.map((id) =>
+        (row.managed?.[id] ? registerManaged : register)(listeners, row, id),
+      ),
+    ),
   );
 }
 
@@ -142,6 +174,9 @@ async function applySituations(
     await client.admin.setService(service, { minimumHealthy, fields });
     for (const [id, update] of Object.entries(updates))
       await register(listeners, situation, id, update);
+    for (const [id, steps] of Object.entries(situation.managed ?? {}))
+      for (const step of steps)
+        await putToConsul(listeners, MANAGED_STEP_PATHS[step](consulIdFor(situation, id)));
     for (const id of situation.drained ?? []) await client.admin.drain(service, id);
     for (const id of situation.deregistered ?? []) await client.deregister(service, id);
     for (const id of situation.timedOut ?? [])
@@ -216,8 +251,9 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
  * Returns the scenario's expected traffic shares and suspect (timed-out but listed) instances,
  * reduced to what the reader's protocol can express.
  */
-function expectedRouting(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
-  const { shares, suspects = [], unweighted = Object.keys(shares) } = situation;
+function expectedRouting(situation: Situation, reader: Reader) {
+  const shares = (reader.excludesWarnings && situation.withoutWarnings) || situation.shares;
+  const { suspects = [], unweighted = Object.keys(shares) } = situation;
   const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
   const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;
   const servedIds = reader.suspects === 'hidden' ? withoutSuspects : ids;

@@ -60,6 +60,8 @@ export interface Reader {
    * `hidden` from clients.
    */
   readonly suspects: 'marked' | 'unmarked' | 'hidden';
+  /** Set if the protocol's query asks only for instances whose checks all pass. */
+  readonly excludesWarnings?: true;
   /** Set if the view is updated by notifications, so that it matters when it was opened. */
   readonly isStream?: true;
   /**
@@ -262,6 +264,7 @@ const consulPassing: Reader = {
   name: 'Consul ?passing',
   weights: 'listed',
   suspects: 'marked',
+  excludesWarnings: true,
   open: ({ consul }, service) => ({
     async read() {
       const entries = await getJson<ConsulEntry[]>(consul, `/v1/health/service/${service}?passing`);

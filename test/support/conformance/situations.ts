@@ -5,6 +5,14 @@
 
 type Ids = readonly string[];
 
+interface InstanceUpdate {
+  readonly state?: string;
+  readonly weight?: number;
+  readonly checks?: readonly { readonly id: string; readonly status: string }[];
+}
+
+export type ManagedStep = 'beginMaintenance' | 'endMaintenance' | 'failCheck';
+
 /**
  * One scenario. Instances have one-letter names: x, y and z run the new version, the others the old
  * one.
@@ -23,7 +31,12 @@ export interface Situation {
   readonly minimumHealthy?: number;
   readonly suspectTimeoutMs?: number;
   /** Instances that register again with the given fields. */
-  readonly updates?: Readonly<Record<string, { state?: string; weight?: number }>>;
+  readonly updates?: Readonly<Record<string, InstanceUpdate>>;
+  /**
+   * Instances that register through Consul's agent API with one passing check, and the requests that
+   * their owners then send.
+   */
+  readonly managed?: Readonly<Record<string, readonly ManagedStep[]>>;
   /** Instances that an operator drains. */
   readonly drained?: Ids;
   readonly deregistered?: Ids;
@@ -41,6 +54,8 @@ export interface Situation {
    * suspects.
    */
   readonly withoutSuspects?: Ids;
+  /** Expected shares for a protocol that excludes instances with a warning. Defaults to `shares`. */
+  readonly withoutWarnings?: Readonly<Record<string, number>>;
 }
 
 const [AB, ABC, ABCD, ABX, XYZ] = [[...'ab'], [...'abc'], [...'abcd'], [...'abx'], [...'xyz']];
@@ -54,6 +69,9 @@ const [STARTING, DRAINING, DOWN] = [
   { state: 'DOWN' },
 ];
 const ZERO = { weight: 0 };
+const withChecks = (...statuses: string[]): InstanceUpdate => ({
+  checks: statuses.map((status, i) => ({ id: `check-${i}`, status })),
+});
 
 // biome-ignore format: one row for each situation
 export const SITUATIONS: readonly Situation[] = [
@@ -70,6 +88,16 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'one at weight 0', instances: ABC, updates: { c: ZERO }, shares: HALVES },
   { name: 'all at weight 0', instances: AB, updates: { a: ZERO, b: ZERO }, shares: HALVES },
   { name: 'one at weight 0 and the other drained', instances: AB, updates: { a: ZERO }, drained: ['b'], shares: { a: 100 } },
+
+  { name: 'two passing checks', instances: ABC, updates: { c: withChecks('passing', 'passing') }, shares: THIRDS },
+  { name: 'one with a warning', instances: ABC, updates: { c: withChecks('passing', 'warning') }, shares: THIRDS, withoutWarnings: HALVES },
+  { name: 'all with a warning', instances: AB, updates: { a: withChecks('warning'), b: withChecks('warning') }, shares: HALVES, withoutWarnings: {} },
+  { name: 'one failing check of two', instances: ABC, updates: { c: withChecks('passing', 'critical') }, shares: HALVES },
+  { name: 'all with a failing check', instances: AB, updates: { a: withChecks('critical'), b: withChecks('critical') }, shares: {} },
+  { name: 'in maintenance', instances: ABC, managed: { c: ['beginMaintenance'] }, shares: HALVES },
+  { name: 'maintenance ended', instances: ABC, managed: { c: ['beginMaintenance', 'endMaintenance'] }, shares: THIRDS },
+  { name: 'maintenance ended while a check fails', instances: ABC, managed: { c: ['beginMaintenance', 'failCheck', 'endMaintenance'] }, shares: HALVES },
+  { name: 'split at 100, new side with a failing check', instances: ABX, split: 100, updates: { x: withChecks('critical') }, shares: HALVES },
 
   { name: 'split at 0', instances: ABX, split: 0, shares: HALVES },
   { name: 'split at 5', instances: ABX, split: 5, shares: { a: 47.5, b: 47.5, x: 5 }, unweighted: AB },
