@@ -9,6 +9,8 @@ export interface FakeRegistration {
   readonly owner: number;
   readonly incarnation: number;
   state: number;
+  /** The status of each check, by check ID. */
+  checks?: Record<string, string>;
 }
 
 export function applyToCatalog(
@@ -30,6 +32,7 @@ export function applyToCatalog(
     owner: session,
     incarnation: revision,
     state,
+    checks: Object.fromEntries((register.checks ?? []).map(({ id, status }) => [id, status])),
   });
   const instance = {
     ...register,
@@ -42,16 +45,18 @@ export function applyToCatalog(
 }
 
 function updateOrDeregister({ catalog, revision }: FakeCluster, operation: Operation): Outcome {
-  const { updateInstance, deregister } = operation;
+  const { updateInstance, reportCheck, deregister } = operation;
   const spec = updateInstance?.instance;
-  const target = spec ?? deregister;
+  const target = spec ?? reportCheck ?? deregister;
   const path = `/services/${target?.service}/${target?.id}`;
   const registration = catalog.get(path);
-  const { incarnation = 0 } = updateInstance ?? deregister ?? {};
+  const { incarnation = 0 } = updateInstance ?? reportCheck ?? deregister ?? {};
   if (registration === undefined) return { error: errorDetail('NO_NODE') };
   if (incarnation > 0 && registration.incarnation !== incarnation)
     return { error: errorDetail('REPLACED') };
-  if (spec === undefined) catalog.delete(path);
+  const check = reportCheck?.check;
+  if (check) registration.checks = { ...registration.checks, [check.id]: check.status };
+  else if (spec === undefined) catalog.delete(path);
   else registration.state = spec.state;
   return { done: revision };
 }

@@ -19,6 +19,7 @@ import { MAX_RANDOM } from './health/fixtures.js';
 const SPEC = spec({ service: 's', id: 'i', port: 80 });
 const PATH = '/services/s/i';
 const [UP, DRAINING] = [2, 3];
+const FAILING = { id: 'db', status: 'critical' } as const;
 
 function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
   const fixture = setUp({ endpoints, random });
@@ -202,6 +203,32 @@ describe('updating a registration', () => {
     await fixture.time.advance(10_000);
     expect(fixture.registration.state).toBe('REGISTERED');
     expect(fixture.registration.instance.weight).toBe(7);
+  });
+
+  test('a check result that times out reports an unknown outcome and is part of the re-registration', async () => {
+    const fixture = await setUpRegistered();
+    const restoreMember = loseSession(fixture);
+    const report = fixture.registration.reportCheck(FAILING, { timeoutMs: 100 });
+    const timedOutCall = captureError(report);
+    await fixture.time.advance(150);
+    expect(await timedOutCall).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    restoreMember();
+    await fixture.time.advance(10_000);
+    expect(fixture.registration.instance.checks).toMatchObject([FAILING]);
+    expect(fixture.cluster.catalog.get(PATH)?.checks).toEqual({ db: 'critical' });
+  });
+
+  test('a check result that timed out in a live session is written by the next report of the same status', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    const member = cluster.member(A);
+    member.isDown = true;
+    member.crash();
+    const timedOutCall = captureError(registration.reportCheck(FAILING, { timeoutMs: 100 }));
+    await time.advance(150);
+    await timedOutCall;
+    member.isDown = false;
+    await Promise.all([registration.reportCheck(FAILING), time.advance(3_000)]);
+    expect(cluster.catalog.get(PATH)?.checks).toEqual({ db: 'critical' });
   });
 
   test('an update interrupted by a cluster change is applied to the new cluster along with the registration', async () => {
