@@ -200,8 +200,10 @@ function describePresence(
   const sinceText = `for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const location = formatAddress(instance);
   const isDrainedByOperator = override?.action === 'drain';
+  const hasHealth = instance.checks !== undefined || instance.maintenance !== undefined;
+  const ownStateLabel = hasHealth ? 'without the drain it would be' : 'its self-reported state is';
   const state = isDrainedByOperator
-    ? `DRAINING (set by an operator) at ${location}; its self-reported state is ${instance.state}`
+    ? `DRAINING (set by an operator) at ${location}; ${ownStateLabel} ${instance.state}`
     : `${getDisplayState(instance)} at ${location}`;
   return `${name} is registered: ${state}, ${sinceText}, revision ${instance.revision}; ${owner}.`;
 }

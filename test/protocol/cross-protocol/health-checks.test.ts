@@ -277,6 +277,12 @@ describe('operators', () => {
     expect(lines[1]!.length).toBeLessThan(150);
   });
 
+  test('`rollcall why` does not attribute the DOWN of a failing check to a drained instance itself', async () => {
+    await registerFailing('drained');
+    await fixture.client.admin.drain('drained', 'a');
+    expect(await fixture.rollcall('why drained/a')).toContain('without the drain it would be DOWN');
+  });
+
   test('a check that changes 100 times is one event', async () => {
     const registration = await register('flapping', [PASSING]);
     for (let i = 0; i < 100; i++) await registration.reportCheck(i % 2 === 0 ? FAILING : PASSING);
@@ -291,7 +297,13 @@ describe('operators', () => {
     await fixture.request('consul', '/v1/agent/service/register', service);
     const path = '/v1/agent/service/maintenance/a?enable=true&reason=kernel+upgrade';
     expect((await fixture.request('consul', path, {})).status).toBe(200);
-    const lines = ['instances serviced', 'instances serviced -o json', 'why serviced/a', 'events'];
+    const { id } = await readInstance('serviced');
+    const lines = [
+      'instances serviced',
+      'instances serviced -o json',
+      `why serviced/${id}`,
+      'events',
+    ];
     for (const line of lines)
       expect(await fixture.rollcall(line)).toMatch(/maintenance.*kernel upgrade/);
   });

@@ -34,6 +34,13 @@ describe('formatting instance events as text lines', () => {
     `);
   });
 
+  it('names the failing check in a change, and its recovery', () => {
+    const check = { id: 'db', kind: 'http', status: 'critical', output: '503', since: 0 } as const;
+    const failing = instance({ state: 'DOWN', checks: [check] });
+    expect(describeChange(instance(), failing)).toBe('DOWN, db critical: 503');
+    expect(describeChange(failing, instance())).toBe('UP, checks passing');
+  });
+
   it('prints a snapshot as a header line followed by one line per instance', () => {
     const formatter = new InstanceEventFormatter('web');
     const instances = [instance({ id: 'a', state: 'STARTING' }), instance({ id: 'b' })];
