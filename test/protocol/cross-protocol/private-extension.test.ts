@@ -106,7 +106,7 @@ test.each([
   expectPublic((await fixture.request(listener, path)).text);
 });
 
-test.each(['overview', 'services', 'events'])(
+test.each(['overview', 'services', 'events', 'find?text=web'])(
   'the web UI view %s has no private data',
   async (view) => {
     expectPublic((await fixture.request('http', `/ui/views/${view}`)).text, 'web');

@@ -166,3 +166,17 @@ test('the web UI renders untrusted text literally, never as HTML, and without ov
   }
   expect(browserErrors).toEqual([]);
 });
+
+test('the output of a failing check is displayed as text, and fits a narrow screen', async () => {
+  const { client, open } = uiFixture();
+  const output = `<b>503</b>: ${'x'.repeat(2_000)}`;
+  const checks = [{ id: 'db', status: 'critical', output }] as const;
+  await client.register('checked', { port: 80 }, { id: 'a', checks });
+  const { page, browserErrors } = await open('services/checked?open=a');
+  await page.locator('tr.is-DOWN .health-note', { hasText: 'db critical: <b>503</b>' }).waitFor();
+  await page.locator('.details dd', { hasText: 'db critical: <b>503</b>' }).waitFor();
+  await page.setViewportSize(NARROW_VIEWPORT);
+  expect(await measureHorizontalOverflow(page)).toBe(0);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  expect(browserErrors).toEqual([]);
+});
