@@ -13,6 +13,7 @@ import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { CompatDeps, CompatRequest } from '../http-common/compat-api.js';
+import { toConsulServiceId } from './json-entries.js';
 import {
   findDisplacedHolders,
   findForwardedClient,
@@ -109,12 +110,24 @@ export class Agent {
     );
   }
 
+  #requireOwn(instance: Instance): void {
+    if (this.#filterOwn([instance]).length > 0) return;
+    const text = `service ID "${toConsulServiceId(instance)}" was registered with another token: use that token, or \`rollcall drain\` or \`rollcall deregister\``;
+    throw new RollcallError('DENIED', text);
+  }
+
   /** Throws if another token or certificate has registered the service ID. */
   async requireOwnServiceId(serviceId: string): Promise<void> {
-    const instances = await this.#listByServiceId(serviceId);
-    if (this.#filterOwn(instances).length === instances.length) return;
-    const text = `service ID "${serviceId}" was registered with another token: use that token, or remove the instance with \`rollcall deregister\``;
-    throw new RollcallError('DENIED', text);
+    for (const instance of await this.#listByServiceId(serviceId)) this.#requireOwn(instance);
+  }
+
+  /**
+   * Returns the instance as the target of a change. One with checks needs its own token even where
+   * access control would allow others, because a program that it has replaced may still be running.
+   */
+  #toTarget(instance: Instance): InstanceRef {
+    if ((instance.checks?.length ?? 0) > 0) this.#requireOwn(instance);
+    return { service: instance.service, id: instance.id };
   }
 
   /** Prefers the client's own instances, so that another token cannot make their IDs ambiguous. */
@@ -177,22 +190,24 @@ export class Agent {
     };
   }
 
-  deregister(instance: Instance): Promise<void> {
-    return this.#instances.deregister(instance, this.#caller).catch(ignoreMissing);
+  async deregister(instance: Instance): Promise<void> {
+    await this.#instances.deregister(this.#toTarget(instance), this.#caller).catch(ignoreMissing);
   }
 
   async putCheck(instance: Instance, check: CheckSpec): Promise<void> {
     const removeOthers = await this.#planCheckMove(instance.address, check, [instance]);
-    await this.#instances.putCheck(instance, check, this.#caller);
+    await this.#instances.putCheck(this.#toTarget(instance), check, this.#caller);
     await removeOthers();
   }
 
-  removeCheck(instance: Instance, checkId: string): Promise<void> {
-    return this.#instances.removeCheck(instance, checkId, this.#caller).catch(ignoreMissing);
+  async removeCheck(instance: Instance, checkId: string): Promise<void> {
+    await this.#instances
+      .removeCheck(this.#toTarget(instance), checkId, this.#caller)
+      .catch(ignoreMissing);
   }
 
-  report({ service, id }: InstanceRef, checkId: string, result: CheckResult): Promise<void> {
-    return this.#instances.report({ service, id, checkId }, result, this.#caller);
+  async report(instance: Instance, checkId: string, result: CheckResult): Promise<void> {
+    await this.#instances.report({ ...this.#toTarget(instance), checkId }, result, this.#caller);
   }
 
   /** Returns the reason if the machine is in maintenance mode. */
@@ -211,9 +226,9 @@ export class Agent {
   }
 
   /** Like `setMaintenance`, for one instance. */
-  setServiceMaintenance(instance: Instance, reason: string | undefined): Promise<void> {
+  async setServiceMaintenance(instance: Instance, reason: string | undefined): Promise<void> {
     const earlier = instance.maintenance?.find(({ scope }) => scope === 'instance');
     const effectiveReason = reason === undefined ? undefined : (earlier?.reason ?? reason);
-    return this.#instances.setMaintenance(instance, effectiveReason, this.#caller);
+    await this.#instances.setMaintenance(this.#toTarget(instance), effectiveReason, this.#caller);
   }
 }

@@ -162,3 +162,15 @@ test.each([
     { address: '10.0.0.1', state: 'UP' },
   ]);
 });
+
+test("a token cannot take or block the service ID and check ID of another token's service", async () => {
+  const { access } = admin.admin;
+  await access.setRole('neighbor', ['register neighbor', 'read db']);
+  tokens.neighbor = await access.createToken('neighbor', { roles: ['neighbor'] });
+  const body = { ...registration('neighbor'), ID: 'db' };
+  expect((await send('PUT /v1/agent/service/register', 'neighbor', body)).status).toBe(200);
+  expect(await getStatus('PUT /v1/agent/check/pass/service:db', 'admin')).toBe(200);
+  expect(await getStatus('PUT /v1/agent/service/deregister/db', 'neighbor')).toBe(200);
+  expect((await admin.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
+  expect((await admin.instances('neighbor')).instances).toEqual([]);
+});

@@ -150,16 +150,16 @@ describe('a listed suspect', () => {
 });
 
 test("Consul's agent endpoints return the registered weight and status, not the effective ones after routing", async () => {
-  for (const Passing of [0, 3]) {
-    const service = { Name: 'own', ID: `w${Passing}`, Port: 80 + Passing, Weights: { Passing } };
-    const body = JSON.stringify(service);
-    await request(CONSUL, '/v1/agent/service/register', { method: 'PUT', body });
-  }
-  expect(await getJson(CONSUL, '/v1/agent/services')).toMatchObject({
-    w0: { Weights: { Passing: 0 } },
-    w3: { Weights: { Passing: 3 } },
-  });
-  expect((await getJson(CONSUL, '/v1/agent/checks'))['service:w0'].Status).toBe('passing');
+  const Check = { TTL: '10m', Status: 'passing' };
+  const body = JSON.stringify({ Name: 'own', Port: 80, Weights: { Passing: 3 }, Check });
+  await request(CONSUL, '/v1/agent/service/register', { method: 'PUT', body });
+  await client.register('own', { address: '10.0.0.2', port: 80 });
+  await client.admin.drain('own', 'own@127.0.0.1', { reason: 'test' });
+  expect(await getJson(CONSUL, '/v1/health/checks/own')).toContainEqual(
+    expect.objectContaining({ ServiceID: 'own', Status: 'critical' }),
+  );
+  expect((await getJson(CONSUL, '/v1/agent/services')).own.Weights.Passing).toBe(3);
+  expect((await getJson(CONSUL, '/v1/agent/checks'))['service:own'].Status).toBe('passing');
 });
 
 describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {

@@ -204,6 +204,7 @@ const CONNECTIONLESS_METHODS: Readonly<Record<string, Register>> = {
       body,
     });
   },
+  'Consul without a check': (context) => registerViaConsul(context),
   'Consul TTL check': (context) => registerViaConsul(context, { TTL: '10m', Status: 'passing' }),
   'Consul HTTP check': withConsulCheck('HTTP'),
   'Consul TCP check': withConsulCheck('TCP'),
@@ -363,25 +364,15 @@ test('a health-checked instance is deregistered when its token is revoked, even 
   await expectDeregistered(context);
 });
 
-test.each<[string, Register]>([
-  [
-    'Register',
-    ({ listeners, token }) =>
-      callOn(listeners.channel, Catalog.Register, { ...WEB, static: true }, bearer(token)),
-  ],
-  ['Consul without a check', (context) => registerViaConsul(context)],
-])(
-  'a static instance registered through %s stays registered after its token is revoked',
-  async (_, register) => {
-    const context = await setUp(['operator']);
-    await register(context);
-    await context.access.remove('token', 'web', ALLOW_DEREGISTRATIONS);
-    await context.time.advance(2 * MAX_REMOVAL_MS);
-    expect(await context.instances()).toMatchObject([{ state: 'UP' }]);
-  },
-);
+test('a static instance stays registered after its token is revoked', async () => {
+  const { listeners, token, access, time, instances } = await setUp(['operator']);
+  await callOn(listeners.channel, Catalog.Register, { ...WEB, static: true }, bearer(token));
+  await access.remove('token', 'web', ALLOW_DEREGISTRATIONS);
+  await time.advance(2 * MAX_REMOVAL_MS);
+  expect(await instances()).toMatchObject([{ state: 'UP' }]);
+});
 
-test("a Consul health check forged into the tags of another client's instance neither changes that instance's state nor renews its TTL", async () => {
+test("a Consul health check forged into the tags of another client's instance is never run", async () => {
   const context = await setUp();
   const { admin, instances, time } = context;
   let probes = 0;
@@ -392,8 +383,8 @@ test("a Consul health check forged into the tags of another client's instance ne
   const tag = { id: 'a', from: '127.0.0.1', tags: [], meta: [], by: 'token:web', probes: [check] };
   const data = JSON.parse(Buffer.from((await admin.get(path))!.data).toString());
   await admin.set(path, JSON.stringify({ ...data, tags: { consul: JSON.stringify(tag) } }));
-  await context.advanceUntil(() => probes >= 3);
+  await time.advance(5_000);
   expect(await instances()).toMatchObject([{ state: 'DOWN' }]);
   await time.advance(31_000);
-  expect(await instances()).toEqual([]);
+  expect([await instances(), probes]).toEqual([[], 0]);
 });

@@ -266,7 +266,6 @@ describe('Consul', () => {
       headers: successor,
       body: registration(81),
     });
-    // The first member still remembers the former registration.
     const passCheck = () => callAgent(listeners[0]!, 'check/pass/service:a', { headers: former });
     expect(await passCheck()).not.toBe(ACCEPTED);
     for (const path of ['check/fail/service:a', 'service/maintenance/a?enable=true'])
