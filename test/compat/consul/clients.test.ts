@@ -145,7 +145,7 @@ async function runScenario(): Promise<typeof scenarioResult> {
   setTimeout(stop1, LINGER_MS);
   await story.expectChange('its registrar is killed', () => registrars[2]!.kill(), {
     healthy: [p0],
-    unhealthy: [p3],
+    unhealthy: [p2, p3],
   });
   setTimeout(stop2, LINGER_MS);
   // All registering clients are connected to r3.

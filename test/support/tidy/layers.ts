@@ -266,6 +266,7 @@ export const LAYERS: readonly Layer[] = [
     packages: WEB_PACKAGES,
   },
   { folder: 'protocols/http-common', ...ADAPTER_RULES, packages: WEB_PACKAGES },
+  { folder: 'protocols/consul', ...ADAPTER_RULES, packages: ['valibot', 'node:'] },
   { folder: 'protocols/eureka', ...ADAPTER_RULES, packages: ['saxes', 'node:'] },
   { folder: 'protocols/zookeeper/jute', imports: ['model', 'codec'], isPure: true },
   { folder: `${FOUR_LETTER}/stats.ts`, imports: ['model'], isPure: true },
@@ -511,7 +512,6 @@ const MAY_COMPARE_UP = [
   'cli/commands/mirror/kubernetes-source.ts',
   'cli/instance-event-format.ts',
   'cli/explain-suspect-instances.ts',
-  'protocols/consul/agent-endpoints.ts',
   'protocols/consul/check-entries.ts',
   'protocols/eureka/status.ts',
 ];
