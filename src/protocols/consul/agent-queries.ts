@@ -2,6 +2,7 @@
  * The read endpoints of Consul's agent API. They show the services of the client's machine as they
  * were registered, regardless of routing, and the members of the cluster.
  */
+import { createHash } from 'node:crypto';
 import { extractHost, parseHostPort } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
@@ -64,7 +65,11 @@ const getService: Handler = async ({ pathParams, query }, agent) => {
   const instance = await agent.findService(pathParams.id!);
   if (instance === undefined)
     throw new RollcallError('NO_NODE', `unknown service ID: ${pathParams.id}`);
-  return jsonResponse(toAgentService(instance));
+  const service = toAgentService(instance);
+  // The Java clients of kiwiproject and Orbitz reject a response without the hash.
+  const hash = createHash('sha256').update(JSON.stringify(service)).digest('hex').slice(0, 16);
+  const response = jsonResponse({ ...service, ContentHash: hash });
+  return { ...response, headers: { ...response.headers, 'x-consul-contenthash': hash } };
 };
 
 function aggregateStatus(instances: readonly Instance[]): CheckStatus | 'maintenance' {

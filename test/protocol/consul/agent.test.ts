@@ -45,7 +45,10 @@ test('a Consul registration reads back as it was sent, and appears in the catalo
   const agentService = { ...service, Datacenter: 'dc1' };
   expect((await get('agent/services'))['web/1']).toEqual(agentService);
   for (const id of ['web/1', 'web%2F1'])
-    expect(await get(`agent/service/${id}`)).toEqual(agentService);
+    expect(await get(`agent/service/${id}`)).toEqual({
+      ...agentService,
+      ContentHash: expect.any(String),
+    });
   const [instance] = await listInstances('web');
   expect(instance).toMatchObject({ address: '10.0.0.5', weight: 1_000, state: 'UP' });
   expect(instance!.tags).toEqual({ 'urlprefix-/a': '', version: '2', ...fields.Meta });
@@ -187,6 +190,18 @@ test('node maintenance covers services that register later, and is separate from
   expect(Object.keys(await getChecks())).toEqual(['_service_maintenance:db']);
   await node.put('agent/check/deregister/_service_maintenance:db');
   expect(await countPassing()).toBe(1);
+});
+
+test('agent/service/ID has a ContentHash that changes only with the definition', async () => {
+  const registerAndHash = async (Port: number) => {
+    await register({ Name: 'hashed', Port });
+    const { body } = await consul.request('/v1/agent/service/hashed');
+    return body.ContentHash;
+  };
+  const first = await registerAndHash(1);
+  expect(first).toMatch(/^[\da-f]{16}$/);
+  expect(await registerAndHash(2)).not.toBe(first);
+  expect(await registerAndHash(1)).toBe(first);
 });
 
 test.each(['id', 'name'])(
