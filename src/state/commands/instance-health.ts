@@ -39,7 +39,8 @@ export function applyPutCheck(body: PutCheck, context: ApplyContext): Outcome {
     if (check.definition !== undefined && extension.owner === undefined)
       return rejected('INVALID_ARGUMENT', `${path} is not managed: its owner must run its checks`);
     const changed = withCheck(extension, check, context);
-    return checkExtension(path, changed, context) ?? changed;
+    const isResult = check.definition === undefined && findCheck(extension, check.id) !== undefined;
+    return (isResult ? undefined : checkExtension(path, changed, context)) ?? changed;
   });
 }
 
