@@ -14,6 +14,7 @@ import {
 } from '../../../src/codec/checkpoint-row.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { CommandBody } from '../../../src/model/command.js';
+import type { CheckDefinition, Probe } from '../../../src/model/health-check.js';
 import {
   asClusterId,
   asIndex,
@@ -22,6 +23,7 @@ import {
   asSessionId,
   asTerm,
 } from '../../../src/model/id-types.js';
+import type { InstanceExtension } from '../../../src/model/instance-extension.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { type NodeStat, NULL_DATA } from '../../../src/model/node.js';
 import type {
@@ -99,6 +101,40 @@ const ISSUER = {
   audience: 'rollcall',
   keys: '{"keys":[]}',
 } as const;
+
+const PROBE_TIMES = {
+  intervalMs: 10_000,
+  timeoutMs: 2_000,
+  successesBeforePassing: 2,
+  failuresBeforeCritical: 3,
+};
+const define = (target?: Probe['target']): CheckDefinition => ({
+  ttlMs: 30_000,
+  deregisterAfterMs: 3_600_000,
+  ...(target && { probe: { target, ...PROBE_TIMES } }),
+  protocolData: '{"name":"web"}',
+});
+const HTTP_DEFINITION = define({
+  kind: 'http',
+  url: 'http://10.0.0.1/health',
+  method: 'HEAD',
+  headers: { accept: ['text/plain', 'text/html'] },
+  body: 'ping',
+  followRedirects: true,
+  tlsSkipVerify: false,
+});
+const TIMED_OUT = { status: 'critical', output: 'no response', timedOut: true } as const;
+const INITIAL_RESULT = { status: 'critical', output: '' } as const;
+const SESSION_EXTENSION: InstanceExtension = {
+  health: {
+    checks: [{ id: 'db', kind: 'custom', status: 'warning', output: 'slow', since: TIME }],
+    maintenance: [],
+    revision: toRevision(9),
+  },
+  definitions: new Map(),
+  writes: new Map([['db', { revision: toRevision(9), hasResult: true }]]),
+};
+const REGISTRATION = { service: 'web', id: 'vm-1-80', incarnation: toRevision(7) };
 
 export const ROWS: Readonly<Record<string, StateRow>> = {
   'a quota': { table: 'quota', path: '/jobs', limits: { nodes: 1_000, bytes: 65_536 } },
@@ -274,6 +310,49 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
     identities: ['token:web'],
   },
+  'a suspect with an extension': {
+    table: 'suspect',
+    path: '/services/web/vm-2-80',
+    source: 'session',
+    revision: toRevision(60),
+    time: TIME,
+    timeoutMs: 10_000,
+    claimRevision: toRevision(7),
+    data: toBytes('{"name":"web"}'),
+    acl: [],
+    identities: [],
+    extension: SESSION_EXTENSION,
+  },
+  'the extension of a managed instance': {
+    table: 'extension',
+    path: '/services/web/vm-1-80',
+    extension: {
+      health: {
+        checks: [{ id: 'http', kind: 'http', ...TIMED_OUT, since: TIME }],
+        maintenance: [
+          { scope: 'instance', reason: 'disk' },
+          { scope: 'host', reason: 'kernel' },
+        ],
+        revision: toRevision(61),
+      },
+      definitions: new Map([['http', HTTP_DEFINITION]]),
+      writes: new Map([['http', { revision: toRevision(60), hasResult: true }]]),
+      protocolData: { protocol: 'consul', json: '{"tags":["a"]}' },
+      owner: { host: '10.0.0.1', identities: ['ip:10.0.0.1', 'token:web'] },
+    },
+  },
+  'the extension of an instance with a session': {
+    table: 'extension',
+    path: '/services/web/vm-2-80',
+    extension: SESSION_EXTENSION,
+  },
+  'a host in maintenance mode': {
+    table: 'hostMaintenance',
+    root: '/',
+    host: '10.0.0.1',
+    reason: 'kernel',
+    identities: ['token:web'],
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -387,6 +466,88 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
       detail: 'cert:ann lacks "read /a"',
     },
   },
+  'a registration of a managed instance': {
+    kind: 'register',
+    service: 'web',
+    id: 'vm-1-80',
+    address: '10.0.0.1',
+    port: 80,
+    isStatic: true,
+    takeover: false,
+    data: toBytes('{"name":"web"}'),
+    extension: {
+      checks: [
+        { id: 'ttl', kind: 'ttl', status: 'passing', output: '', definition: define() },
+        { id: 'http', kind: 'http', ...INITIAL_RESULT, definition: HTTP_DEFINITION },
+        {
+          id: 'tcp',
+          kind: 'tcp',
+          ...INITIAL_RESULT,
+          definition: define({ kind: 'tcp', host: '10.0.0.1', port: 80 }),
+        },
+        {
+          id: 'grpc',
+          kind: 'grpc',
+          ...INITIAL_RESULT,
+          definition: define({
+            kind: 'grpc',
+            host: '10.0.0.1',
+            port: 81,
+            service: 'Shop',
+            tls: true,
+            tlsSkipVerify: false,
+          }),
+        },
+      ],
+      protocolData: { protocol: 'consul', json: '{}' },
+      host: '10.0.0.1',
+      keepsOtherChecks: true,
+    },
+  },
+  'a registration with protocol data': {
+    kind: 'register',
+    service: 'web',
+    id: 'vm-1-80',
+    address: '10.0.0.1',
+    port: 80,
+    isStatic: false,
+    takeover: true,
+    data: toBytes('{"name":"web"}'),
+    extension: { checks: [], protocolData: { protocol: 'eureka', json: '{}' } },
+  },
+  'a new check': {
+    kind: 'putCheck',
+    ...REGISTRATION,
+    check: { id: 'db', kind: 'custom', status: 'warning', output: 'slow' },
+  },
+  'the removal of a check': { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
+  'the result of a check': {
+    kind: 'reportCheck',
+    ...REGISTRATION,
+    checkId: 'http',
+    result: TIMED_OUT,
+  },
+  'the maintenance mode of an instance': {
+    kind: 'setMaintenance',
+    ...REGISTRATION,
+    isEnabled: true,
+    reason: 'disk',
+  },
+  'the maintenance mode of a host': {
+    kind: 'setHostMaintenance',
+    host: '10.0.0.1',
+    isEnabled: true,
+    reason: 'kernel',
+  },
+  'the expiry of a check': {
+    kind: 'expireCheck',
+    path: '/services/web/vm-1-80',
+    checkId: 'ttl',
+    revision: toRevision(60),
+    term: asTerm(2),
+    action: 'deregister',
+  },
+  'the review of a managed instance': { kind: 'reviewInstance', path: '/services/web/vm-1-80' },
 };
 /**
  * The namespace of each example command, by name. Commands that are not listed use the default
