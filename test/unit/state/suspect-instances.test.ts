@@ -2,15 +2,15 @@
  * Tests which state machine commands create, list, unlist and remove suspects (timed-out instances
  * that may still be alive).
  */
+
 import { describe, expect, it } from 'vitest';
-import type { Row } from '../../../src/codec/checkpoint-row.js';
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { visibleEventType } from '../../../src/model/event.js';
 import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
+import type { ApplyResult } from '../../../src/state/state-machine.js';
 import { spec } from '../../support/instance.js';
 import {
   bytes,
@@ -24,6 +24,7 @@ import {
   setQuota,
   sid,
 } from '../../support/state/driver.js';
+import { reload } from '../../support/state/managed.js';
 import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/rbac-driver.js';
 
 const WEB = '/services/web';
@@ -197,7 +198,7 @@ it('a timed-out instance that is still listed does not block the removal of its 
     ...AUDIT_INFO,
   } as const;
   expect(driver.executeForCode(removal)).toBe('done');
-  expect(reloadFromCheckpoint(driver.tree).digest()).toBe(driver.tree.digest());
+  expect(reload(driver.tree).digest()).toBe(driver.tree.digest());
   // Expire the now empty placeholder session, which held the timed-out instance, as the leader
   // would.
   for (const { session } of [...driver.tree.placeholderSessions()]) expire(driver, session, 'none');
@@ -328,23 +329,13 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
 
   it('a timed-out instance survives a checkpoint reload, and a registration at its address still removes it', () => {
     const { driver } = timeOutInstance(listing);
-    const loaded = new Driver(reloadFromCheckpoint(driver.tree));
+    const loaded = new Driver(reload(driver.tree));
     expect(loaded.tree.digest()).toBe(driver.tree.digest());
     expect(loaded.tree.members.suspects(WEB)).toEqual(driver.tree.members.suspects(WEB));
     loaded.execute(register('billing', 'b', { port: 1, isStatic: true }));
     expect([loaded.names(WEB), suspectStates(loaded)]).toEqual([[], []]);
   });
 });
-
-function reloadFromCheckpoint(tree: Tree): Tree {
-  const dirty = tree.takeDirty();
-  const rows: Row[] = [];
-  for (let slice = dirty.next(100); slice !== undefined; slice = dirty.next(100))
-    rows.push(...slice.puts);
-  const loader = Tree.load(tree.revision);
-  loader.add(rows.sort((a, b) => Buffer.compare(a.key, b.key)));
-  return loader.finish()!;
-}
 
 describe('an unlisted suspect of an empty service', () => {
   it('the record of an unlisted timed-out instance is removed when a client deletes its service', () => {
