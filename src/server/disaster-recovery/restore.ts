@@ -5,10 +5,12 @@
  *
  * Invariant: no revision is ever reused, however often the same backup is restored.
  */
+
 import { join } from 'node:path';
 import { openBackup } from '../../backup/backup-file.js';
 import type { BackupHeader } from '../../codec/checkpoint.js';
 import { isNodeRow } from '../../codec/checkpoint-row.js';
+import { isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { readNodeKindAt } from '../../codec/node-row.js';
 import type { Clock } from '../../lib/environment.js';
 import { type ClusterEpoch, initialEpoch } from '../../model/cluster-epoch.js';
@@ -138,9 +140,9 @@ interface AncestorRow {
 }
 
 /**
- * Collects from a stream of checkpoint rows those that a restore may change: ephemeral nodes, their
- * ancestors, and all non-node rows. They form a small tree of their own, so the remaining rows need
- * not be decoded.
+ * Collects from a stream of checkpoint rows those that a restore may change: ephemeral nodes,
+ * instances, their ancestors, and all non-node rows. They form a small tree of their own, so the
+ * remaining rows need not be decoded.
  */
 export class RestoreAffectedRows {
   readonly #collected: CheckpointRow[] = [];
@@ -185,7 +187,8 @@ export class RestoreAffectedRows {
     while (ancestors.length > 0 && !hasPrefix(key, ancestors.at(-1)!.row[0])) ancestors.pop();
     const isRoot = ancestors.length === 0;
     ancestors.push({ row, isCollected: false });
-    if (isRoot || readNodeKindAt(value, 0) === 'ephemeral') this.#collectAncestors();
+    if (isRoot || readNodeKindAt(value, 0) === 'ephemeral' || isInstanceRow(key))
+      this.#collectAncestors();
   }
 
   #collectAncestors(): void {
@@ -199,6 +202,13 @@ export class RestoreAffectedRows {
   #collect([key, value]: CheckpointRow): void {
     this.#collected.push([key.slice(), value.slice()]);
   }
+}
+
+const UTF8_DECODER = new TextDecoder();
+
+function isInstanceRow(key: Uint8Array): boolean {
+  const path = UTF8_DECODER.decode(key.subarray(1));
+  return path.includes(SERVICES_ROOT) && isInstancePath(path);
 }
 
 function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {

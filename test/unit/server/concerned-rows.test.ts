@@ -2,6 +2,7 @@
  * Checks that a backup restore that loads only the checkpoint rows it may change produces the same
  * state as a restore that loads all rows.
  */
+
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/id-types.js';
 import type { CheckpointRow } from '../../../src/model/raft-log.js';
@@ -9,7 +10,8 @@ import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/resto
 import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { createSampleState } from '../../support/backup.js';
-import { create, type Driver } from '../../support/state/driver.js';
+import { create, Driver } from '../../support/state/driver.js';
+import { expireCheck, managed, readInstance, ttlCheck } from '../../support/state/managed.js';
 
 const SLICE_ROWS = 3;
 
@@ -31,9 +33,17 @@ function load(tree: Tree, rows: readonly CheckpointRow[]): Tree {
   return loader.finish()!;
 }
 
+function createManagedSuspect(): Driver {
+  const driver = new Driver();
+  driver.execute(create('/config'));
+  driver.execute(managed('a', { checks: [ttlCheck('x'), ttlCheck('y')] }));
+  driver.execute(expireCheck(driver, 'x'));
+  return driver;
+}
+
 /**
  * Builders of the states to restore. The first state has instances, deeply nested locks, and names
- * that sort between a node and its descendants. The second has no sessions or ephemeral nodes.
+ * that sort between a node and its descendants. The last has no sessions or ephemeral nodes.
  */
 const STATES: Readonly<Record<string, () => Driver>> = {
   'with servers and locks': () => {
@@ -45,6 +55,7 @@ const STATES: Readonly<Record<string, () => Driver>> = {
       driver.execute(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1, seq: i + 1 });
     return driver;
   },
+  'with a managed instance that is a suspect': createManagedSuspect,
   'with nothing that a restore ends': () => {
     const driver = createSampleState();
     for (const { id } of driver.tree.sessionInfos({ after: 0 as never, limit: 9 }).sessions)
@@ -78,3 +89,12 @@ test.each(Object.entries(STATES))(
     expect(load(partialTree, restored).digest()).toBe(digest);
   },
 );
+
+test('a restore keeps a managed instance with its checks, and ends its suspect', () => {
+  const { tree, time } = createManagedSuspect();
+  const { extension, incarnation } = readInstance({ tree })!;
+  tree.applyRestore({ revision: asRevision(2 ** 40), term: asTerm(3), time });
+  tree.checkTree();
+  expect(readInstance({ tree })).toMatchObject({ state: 'DOWN', extension, incarnation });
+  expect(readInstance({ tree })!.suspect).toBeUndefined();
+});
