@@ -2,8 +2,11 @@
  * `rollcall tree export`: writes a subtree as newline-delimited JSON, parents first, reading it
  * page by page. Unlike a backup, it is not a consistent snapshot.
  */
+
 import type { Client, TreeNode } from '../../client/index.js';
+import { isInstancePath } from '../../codec/instance.js';
 import { isRollcallError } from '../../model/errors.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import { EXIT, Exit } from '../errors.js';
 import { withPathHint } from '../hints/not-found.js';
 import { note, writeBytes } from '../output.js';
@@ -20,14 +23,18 @@ const READ_DENIED_REASON = 'permission denied by its ACL';
 export async function runExport(client: Client, rootPath: string): Promise<void> {
   const stats = new ImportStats();
   let exportedCount = 0;
+  let checkedCount = 0;
   let pageCursor: string | undefined;
   do {
     const listOptions = { recursive: true, withData: true, after: pageCursor };
     const { nodes, next } = await withPathHint(client, rootPath, () =>
       client.list(rootPath, listOptions),
     );
+    const checkedPaths = await findCheckedInstances(client, nodes);
+    const otherNodes = nodes.filter(({ path }) => !checkedPaths.has(path));
+    checkedCount += nodes.length - otherNodes.length;
     const exportedNodes = await Promise.all(
-      nodes.map((node) => toExportedNode(client, node, stats)),
+      otherNodes.map((node) => toExportedNode(client, node, stats)),
     );
     const lines = exportedNodes
       .filter((node) => node !== undefined)
@@ -38,9 +45,34 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
   } while (pageCursor !== undefined);
   const ephemeralSuffix =
     stats.ephemerals > 0 ? `, ${stats.ephemerals} ephemeral not exported` : '';
+  const checkedSuffix = checkedCount > 0 ? `, ${checkedCount} with health checks not exported` : '';
   const skippedSuffix = stats.skipped > 0 ? `, ${stats.skipped} skipped` : '';
-  note(`exported ${exportedCount} nodes${ephemeralSuffix}${skippedSuffix}`);
+  note(`exported ${exportedCount} nodes${ephemeralSuffix}${checkedSuffix}${skippedSuffix}`);
   if (stats.skipped > 0) throw new Exit(EXIT.failure);
+}
+
+/**
+ * Returns the paths of the persistent instances that have health checks. An import would restore
+ * only their nodes, which would then stay UP forever.
+ */
+async function findCheckedInstances(
+  client: Client,
+  nodes: readonly TreeNode[],
+): Promise<ReadonlySet<string>> {
+  // A node that the client may not read is listed without data, and is reported as skipped.
+  const candidates = nodes.filter(
+    ({ path, stat, data }) => stat.kind === 'persistent' && data.length > 0 && isInstancePath(path),
+  );
+  const checkedPaths = new Set<string>();
+  for (const service of new Set(candidates.map(({ path }) => parentPath(path)!))) {
+    const { instances } = await client.instances(lastPathSegment(service)).catch((error) => {
+      // The client may be allowed to read an instance's node, but not its service.
+      if (isRollcallError(error, 'DENIED')) return { instances: [] };
+      throw error;
+    });
+    for (const { id, checks } of instances) if (checks) checkedPaths.add(`${service}/${id}`);
+  }
+  return new Set(candidates.map(({ path }) => path).filter((path) => checkedPaths.has(path)));
 }
 
 /** Converts a node for export. Returns undefined if it is skipped or has been deleted meanwhile. */

@@ -247,7 +247,7 @@ async function runAcl(client: Client, path: string, options: AclOptions): Promis
 }
 
 const EXPORT_HELP = `
-Ephemeral nodes belong to their sessions and are skipped. Writes made during the export may or may not be
+Ephemeral nodes and instances with health checks are skipped. Writes made during the export may or may not be
 included: \`rollcall backup save\` takes a consistent snapshot of the whole cluster.`;
 
 function addExport(program: Command): void {
