@@ -24,7 +24,7 @@ import {
 import { applyExtensionSpec, toExtensionSpec } from '../model/extension-changes.js';
 import type { CheckReport } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
-import { type Instance, type InstanceSpec, isHealthy } from '../model/instance.js';
+import type { Instance, InstanceSpec } from '../model/instance.js';
 import type { ExtensionSpec, ProtocolData } from '../model/instance-extension.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { validateName } from '../model/path.js';
@@ -181,21 +181,6 @@ export class TtlRegistrations {
   }
 
   /**
-   * Renews the registration and reports that a health probe of the instance timed out, which marks
-   * a healthy instance as suspect (possibly dead). `timeoutMs` is the longest time that can pass
-   * between the instance failing and this report.
-   */
-  reportTimeout(target: RegistrationTarget, caller: TtlCaller, timeoutMs: number): Promise<void> {
-    const { service, id } = target;
-    return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
-      // Check the instance's self-reported state, ignoring an operator's drain.
-      if (!isHealthy(toStoredSpec({ instance, node }))) await client.touch();
-      else
-        await client.write({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
-    });
-  }
-
-  /**
    * Deregisters the instance immediately. Rejects with NO_NODE if the caller's identity has no such
    * registration, and with ID_IN_USE if another server with that identity owns it.
    */
@@ -207,7 +192,7 @@ export class TtlRegistrations {
 
   /**
    * Returns the owner of a TTL registration, with the identities recorded in its session, so that a
-   * member can report health check results on its behalf. Rejects with NO_NODE unless the owner
+   * member can renew it on the owner's behalf. Rejects with NO_NODE unless the owner
    * registered exactly these `checks`.
    */
   async resolveCheckOwner(target: RegistrationTarget, checks: string): Promise<TtlCaller> {

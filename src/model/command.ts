@@ -329,7 +329,7 @@ export interface UpdateSuspect {
 /**
  * Reports that a member's health probe of an instance got no response. It is sent in the instance's
  * session, and marks a healthy instance as suspect (timed out, but possibly alive). For any other
- * instance it is a no-op.
+ * instance it is a no-op. Members no longer send it, but earlier logs may contain it.
  */
 export interface ReportTimeout {
   readonly kind: 'reportTimeout';

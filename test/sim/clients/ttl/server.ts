@@ -3,11 +3,14 @@
  * each time, as a script would.
  */
 import type { CallContext } from '../../../../src/api/fault-isolation.js';
-import { TtlRegistrations } from '../../../../src/api/ttl-registration.js';
-import { instancePath } from '../../../../src/codec/instance.js';
+import { type LocalClient, withLocalClient } from '../../../../src/api/local-client.js';
+import { expectOutcome, expectQueryResult } from '../../../../src/api/operation.js';
+import { decodeSpec, instancePath } from '../../../../src/codec/instance.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import type { ReportTimeout } from '../../../../src/model/command.js';
+import { isRollcallError, RollcallError } from '../../../../src/model/errors.js';
+import { isHealthy } from '../../../../src/model/instance.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import { createProcessTime } from '../../clock.js';
@@ -151,8 +154,8 @@ export class TtlServer implements SimProgram {
     probe?.(async (context, { member }) => {
       // A member probes only registered instances. Otherwise it would renew an unrecorded session.
       if (member.core.tree.get(path) === undefined) return;
-      const instanceRef = { service, id: this.name };
-      await new TtlRegistrations(context).reportTimeout(instanceRef, INTERNAL_CALLER, ttlMs);
+      const body = { kind: 'reportTimeout', service, id: this.name, timeoutMs: ttlMs } as const;
+      await withLocalClient(context, INTERNAL_CALLER, (client) => reportTimeout(client, body));
       const node = member.core.tree.get(path);
       if (node !== undefined) this.#recordHeartbeat(node.stat.incarnation, sentMs, history);
     });
@@ -197,4 +200,20 @@ export class TtlServer implements SimProgram {
 
 function noStream(): StreamTap {
   throw new Error('a server with a TTL registration never opens a stream');
+}
+
+/** Renews a TTL registration in its own session, and reports the timeout if it is still healthy. */
+async function reportTimeout(client: LocalClient, body: ReportTimeout): Promise<void> {
+  const { service, id } = body;
+  const { claim } = expectQueryResult(
+    await client.read({ type: 'ttlClaim', service, id }),
+    'ttlClaim',
+  );
+  if (claim === undefined) throw new RollcallError('NO_NODE', `${service}/${id}`);
+  const response = await client.send({ type: 'shareSession', secretHash: claim.session.name });
+  if (expectOutcome(response, 'attached').session !== claim.session.id)
+    throw new RollcallError('SESSION_EXPIRED', 'the registration has just expired');
+  if (isHealthy(decodeSpec(service, id, claim.node.data)!))
+    await client.write(body, claim.session.lastSeq + 1);
+  else await client.touch();
 }
