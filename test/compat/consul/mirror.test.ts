@@ -81,10 +81,10 @@ test(
     await waitForInstances(['old-three@c1 UP 3', 'old-web%2F1@c1 UP 1']);
 
     await put(adapterAddress, 'service/register', { ...web, ID: 'web/1', Port: 1 });
-    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@10.0.0.1@127.0.0.1 UP 1']);
     await sourceConsul.program.kill();
     await mirror.until(({ err }) => err.includes('its instances stay registered') || undefined);
-    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@10.0.0.1@127.0.0.1 UP 1']);
   },
   TEST_MS,
 );

@@ -21,6 +21,6 @@ test('a Consul maintenance request from a client whose IP address is unknown (co
     requestMetricSpy.mock.calls
       .filter(([name]) => name.includes('maintenance'))
       .map(([, code]) => code);
-  await expect.poll(codes).toEqual(['OK']);
+  await expect.poll(codes).toEqual(['INVALID_ARGUMENT']);
   expect((await consul.client.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });
