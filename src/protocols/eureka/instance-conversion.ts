@@ -1,6 +1,5 @@
 /** Converts an instance of the catalog to Eureka's `InstanceInfo`. Pure. */
 
-import { withoutReservedTags } from '../../catalog/reserved-tags.js';
 import { parseIp } from '../../lib/net/address.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import {
@@ -54,7 +53,7 @@ function toInteger(value: number, max = Number.MAX_SAFE_INTEGER): number {
 
 /** Returns a VIP address. It defaults to the service's name, by which Spring looks instances up. */
 export function getVipAddress(instance: Instance, field: VipField): string {
-  return getEurekaMetadata(instance)[field] ?? instance.service;
+  return getEurekaMetadata(instance.extension)[field] ?? instance.service;
 }
 
 export function toInstanceInfo(
@@ -63,7 +62,7 @@ export function toInstanceInfo(
 ): EurekaInstanceInfo {
   const { service, id, address, url } = instance;
   const registeredAt = toInteger(instance.registeredAt);
-  const stored = getEurekaMetadata(instance);
+  const stored = getEurekaMetadata(instance.extension);
   const {
     durationInSecs = DEFAULT_LEASE_SECONDS,
     renewalIntervalInSecs = DEFAULT_RENEWAL_SECONDS,
@@ -119,7 +118,7 @@ function toDataCenter({ dataCenter: name = 'MyOwn', amazon = {} }: EurekaMetadat
 
 function toMetadata({ tags, zone, weight, suspect }: Instance, stored: EurekaMetadata) {
   // Java clients read "@class" as the name of a class to load.
-  const visible = Object.entries(withoutReservedTags(tags)).filter(([key]) => !key.startsWith('@'));
+  const visible = Object.entries(tags).filter(([key]) => !key.startsWith('@'));
   const hasOwnWeight = stored.hostName === undefined && weight !== FIELD_DEFAULTS.weight;
   const weightText = hasOwnWeight ? `${weight}` : stored.weight;
   return {

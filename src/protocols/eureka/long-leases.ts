@@ -7,12 +7,12 @@
  * Invariant: a lease ends no earlier than requested, and at most `EXTENSION_MS` plus
  * `RENEWAL_INTERVAL_MS` later.
  */
+import type { TtlSpec } from '../../api/ttl-registration.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
-import type { InstanceSpec } from '../../model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
-import { getEurekaMetadata, withEurekaMetadata } from './metadata.js';
+import { getEurekaMetadata, type HasProtocolData, withEurekaMetadata } from './metadata.js';
 
 const RENEWAL_INTERVAL_MS = 60_000;
 /** A lease is extended by this much more than needed, so that few heartbeats cause a write. */
@@ -21,26 +21,22 @@ const EXTENSION_MS = 300_000;
 const DELEGATION = 'eureka-lease';
 
 /** Returns by how much the lease exceeds its session's timeout, or 0. */
-function getExcessMs(spec: Pick<InstanceSpec, 'tags'>): number {
+function getExcessMs(spec: HasProtocolData): number {
   const { durationInSecs = 0 } = getEurekaMetadata(spec);
   return Math.max(Math.ceil(durationInSecs * 1_000) - SESSION_TIMEOUT_MS_MAX, 0);
 }
 
 /** Returns the value of `TtlCaller.checks` for a registration. */
-export function getLeaseDelegation(spec: Pick<InstanceSpec, 'tags'>): string | undefined {
+export function getLeaseDelegation(spec: HasProtocolData): string | undefined {
   return getExcessMs(spec) > 0 ? DELEGATION : undefined;
 }
 
 /** Returns `spec` with a lease that is renewed at `wallMs`, or `spec` itself if nothing changes. */
-export function extendLease(
-  spec: InstanceSpec,
-  existing: InstanceSpec | undefined,
-  wallMs: number,
-): InstanceSpec {
+export function extendLease(spec: TtlSpec, existing: TtlSpec | undefined, wallMs: number): TtlSpec {
   const excessMs = getExcessMs(spec);
   if (excessMs === 0) return spec;
   const needed = wallMs + excessMs;
-  const stored = (existing && getEurekaMetadata(existing).renewUntil) ?? 0;
+  const stored = getEurekaMetadata(existing).renewUntil ?? 0;
   const isCurrent = stored >= needed && stored <= needed + EXTENSION_MS;
   const renewUntil = isCurrent ? stored : needed + EXTENSION_MS;
   if (renewUntil === getEurekaMetadata(spec).renewUntil) return spec;
@@ -71,7 +67,7 @@ async function renewSessions(
   const { services } = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
   for (const instance of [...services.values()].flat()) {
     if (signal.aborted) return;
-    const { renewUntil = 0 } = getEurekaMetadata(instance);
+    const { renewUntil = 0 } = getEurekaMetadata(instance.extension);
     if (time.wallMs() >= renewUntil + RENEWAL_INTERVAL_MS) continue;
     try {
       const owner = await ttlRegistrations.resolveCheckOwner(instance, DELEGATION);

@@ -2,7 +2,6 @@
  * Converts the body of a Eureka registration to a catalog registration. A field that cannot be
  * honored is rejected by name. Pure.
  */
-import { validateTagNames } from '../../catalog/reserved-tags.js';
 import { validateAddress } from '../../codec/instance-address.js';
 import { isLoopback, PORT_MAX, parseIp } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
@@ -120,8 +119,6 @@ function parsePort(
  */
 function parseMetadata(body: EurekaBody) {
   const metadata = readStringMap(body, 'metadata');
-  const validationError = validateTagNames(Object.keys(metadata));
-  if (validationError !== undefined) throw invalidArgument(`metadata: ${validationError}`);
   const { zone = '' } = metadata;
   const weight = /^\d{1,9}$/.test(metadata.weight ?? '') ? metadata.weight : undefined;
   const isTag = (key: string) => !((key === 'zone' && zone) || (key === 'weight' && weight));

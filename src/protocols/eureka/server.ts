@@ -3,9 +3,8 @@
  * without changes.
  */
 
-import type { TtlCaller } from '../../api/ttl-registration.js';
+import type { TtlCaller, TtlSpec } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
-import type { InstanceSpec } from '../../model/instance.js';
 import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
 import { toStateEnum } from '../../rpc/proto-conversions.js';
 import { fromJson } from '../../rpc/proto-json.js';
@@ -21,7 +20,7 @@ import {
 import { startCompatServer } from '../http-common/compat-server.js';
 import type { VipField } from './instance-conversion.js';
 import { extendLease, getLeaseDelegation, startLeaseRenewer } from './long-leases.js';
-import { EUREKA_METADATA_TAG, getEurekaMetadata } from './metadata.js';
+import { getEurekaMetadata } from './metadata.js';
 import { parseRegistration } from './registration.js';
 import { parseInstanceBody, readInteger } from './request-body.js';
 import {
@@ -187,12 +186,7 @@ export function startEurekaServer(context: ProtocolContext): Promise<ProtocolSer
 const WRITE_TIMEOUT_MS = 4_000;
 
 function toTtlCaller({ identities, address }: CompatRequest): TtlCaller {
-  return {
-    principal: { identities },
-    address,
-    timeoutMs: WRITE_TIMEOUT_MS,
-    allowedReservedTag: EUREKA_METADATA_TAG,
-  };
+  return { principal: { identities }, address, timeoutMs: WRITE_TIMEOUT_MS };
 }
 
 function toTarget({ pathParams }: CompatRequest) {
@@ -207,7 +201,7 @@ async function register(
   request: CompatRequest,
   { ttlRegistrations, time }: CompatDeps,
 ): Promise<CompatResponse> {
-  const registration = parseRegistration(
+  const { protocolData, ...registration } = parseRegistration(
     request.pathParams.app!,
     parseInstanceBody(await request.text()),
   );
@@ -219,8 +213,9 @@ async function register(
   };
   await ttlRegistrations.register(
     fromJson('RegisterTtlRequest', message),
-    { ...toTtlCaller(request), checks: getLeaseDelegation(registration) },
+    { ...toTtlCaller(request), checks: getLeaseDelegation({ protocolData }) },
     {
+      extension: { protocolData },
       merge: (requested, existing) =>
         extendLease(inheritOverride(requested, existing), existing, time.wallMs()),
     },
@@ -232,7 +227,7 @@ async function register(
 function renewLease(
   request: CompatRequest,
   { ttlRegistrations, time }: CompatDeps,
-  update = (current: InstanceSpec) => current,
+  update = (current: TtlSpec) => current,
 ) {
   return ttlRegistrations.renew(toTarget(request), toTtlCaller(request), (current) => {
     const updated = extendLease(update(current), current, time.wallMs());
@@ -248,7 +243,8 @@ function renewLease(
 function renew(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const clientDirtyAt = readDirtyAt(request) ?? 0;
   return catchNotFound(async () => {
-    const { dirtyAt, isStatusUnknown } = getEurekaMetadata(await renewLease(request, deps));
+    const { extension } = await renewLease(request, deps);
+    const { dirtyAt, isStatusUnknown } = getEurekaMetadata(extension);
     const isOutdated = dirtyAt !== undefined && clientDirtyAt > dirtyAt;
     return { status: isOutdated || isStatusUnknown ? 404 : 200 };
   });

@@ -5,12 +5,17 @@
  * operator's drain, which needs the `operate` permission: applications set their own override, and
  * must not be able to undo a drain that way.
  */
+import type { TtlSpec } from '../../api/ttl-registration.js';
 import { receivesTraffic } from '../../catalog/routing.js';
 import { invalidArgument } from '../../model/errors.js';
-import type { InstanceSpec, InstanceState } from '../../model/instance.js';
-import { getEurekaMetadata, STATUSES, type Status, withEurekaMetadata } from './metadata.js';
-
-type StatusFields = Pick<InstanceSpec, 'state' | 'tags'>;
+import type { Instance, InstanceState } from '../../model/instance.js';
+import {
+  getEurekaMetadata,
+  type HasProtocolData,
+  STATUSES,
+  type Status,
+  withEurekaMetadata,
+} from './metadata.js';
 
 const STATUS_BY_STATE: Readonly<Record<InstanceState, Status>> = {
   UP: 'UP',
@@ -34,21 +39,22 @@ export function parseStatus(text: string, label: string): Status {
   throw invalidArgument(`"${label}" must be one of ${STATUSES.join(', ')}, not "${text}"`);
 }
 
-function getStatus(spec: StatusFields): Status {
-  const isUnknown = spec.state === 'STARTING' && getEurekaMetadata(spec).isStatusUnknown;
-  return isUnknown ? 'UNKNOWN' : STATUS_BY_STATE[spec.state];
+function getStatus(state: InstanceState, data: HasProtocolData | undefined): Status {
+  const isUnknown = state === 'STARTING' && getEurekaMetadata(data).isStatusUnknown;
+  return isUnknown ? 'UNKNOWN' : STATUS_BY_STATE[state];
 }
 
 /**
  * Returns the Eureka status of an instance returned by `effectiveInstances`. It is UP only if the
- * instance receives traffic.
+ * instance receives traffic. Maintenance mode is deliberate, so it is OUT_OF_SERVICE and not DOWN.
  */
-export function toEurekaStatus(instance: StatusFields & Pick<InstanceSpec, 'weight'>): Status {
-  const status = getStatus(instance);
+export function toEurekaStatus(instance: Instance): Status {
+  if (instance.maintenance !== undefined) return 'OUT_OF_SERVICE';
+  const status = getStatus(instance.state, instance.extension);
   return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
 }
 
-export function withStatus<Spec extends Pick<InstanceSpec, 'tags'>>(spec: Spec, status: Status) {
+export function withStatus<Spec extends HasProtocolData>(spec: Spec, status: Status) {
   const isStatusUnknown = status === 'UNKNOWN' || undefined;
   return { ...withEurekaMetadata(spec, { isStatusUnknown }), state: STATE_BY_STATUS[status] };
 }
@@ -57,16 +63,12 @@ export function withStatus<Spec extends Pick<InstanceSpec, 'tags'>>(spec: Spec, 
  * Applies the override of the existing registration, or else the one that the new registration
  * names. An instance that reports that it is starting or has failed keeps that status.
  */
-export function inheritOverride(
-  requested: InstanceSpec,
-  existing: InstanceSpec | undefined,
-): InstanceSpec {
+export function inheritOverride(requested: TtlSpec, existing: TtlSpec | undefined): TtlSpec {
   const overriddenStatus =
-    (existing && getEurekaMetadata(existing).overriddenStatus) ??
-    getEurekaMetadata(requested).overriddenStatus;
+    getEurekaMetadata(existing).overriddenStatus ?? getEurekaMetadata(requested).overriddenStatus;
   if (overriddenStatus === undefined) return requested;
   const spec = withEurekaMetadata(requested, { overriddenStatus });
-  const isRunning = ['UP', 'OUT_OF_SERVICE'].includes(getStatus(requested));
+  const isRunning = ['UP', 'OUT_OF_SERVICE'].includes(getStatus(requested.state, requested));
   return isRunning ? withStatus(spec, overriddenStatus) : spec;
 }
 
@@ -75,32 +77,28 @@ export function inheritOverride(
  * clients do so with every heartbeat. OUT_OF_SERVICE is the exception: it must outlast a new
  * registration even if the instance had reported that status itself.
  */
-export function setOverride(
-  spec: InstanceSpec,
-  status: Status,
-  dirtyAt: number | undefined,
-): InstanceSpec {
-  if (getStatus(spec) !== status) return changeStatus(spec, status, status, dirtyAt);
+export function setOverride(spec: TtlSpec, status: Status, dirtyAt: number | undefined): TtlSpec {
+  if (getStatus(spec.state, spec) !== status) return changeStatus(spec, status, status, dirtyAt);
   if (status !== 'OUT_OF_SERVICE') return spec;
   return withEurekaMetadata(spec, { overriddenStatus: status });
 }
 
 /** Removes the override and sets the status. Changes nothing if there is no override. */
 export function removeOverride(
-  spec: InstanceSpec,
+  spec: TtlSpec,
   status: Status,
   dirtyAt: number | undefined,
-): InstanceSpec {
+): TtlSpec {
   if (getEurekaMetadata(spec).overriddenStatus === undefined) return spec;
   return changeStatus(spec, status, undefined, dirtyAt);
 }
 
 function changeStatus(
-  spec: InstanceSpec,
+  spec: TtlSpec,
   status: Status,
   overriddenStatus: Status | undefined,
   clientDirtyAt = 0,
-): InstanceSpec {
+): TtlSpec {
   const stored = getEurekaMetadata(spec).dirtyAt;
   const dirtyAt = stored === undefined ? undefined : Math.max(stored, clientDirtyAt);
   return withStatus(withEurekaMetadata(spec, { overriddenStatus, dirtyAt }), status);
