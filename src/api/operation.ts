@@ -5,7 +5,6 @@
  * only that request.
  */
 
-import type { ReservedTag } from '../catalog/reserved-tags.js';
 import { encodeBody, validateBody } from '../codec/command.js';
 import { Consistency } from '../gen/index.js';
 import { assert } from '../lib/assert.js';
@@ -79,8 +78,6 @@ export interface CallerInfo {
    * none.
    */
   readonly registeredAt: number;
-  /** The reserved tag that the calling protocol adapter is allowed to write. */
-  readonly allowedReservedTag?: ReservedTag | undefined;
 }
 
 /** Defines an operation that writes a command to the log. */

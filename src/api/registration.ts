@@ -10,7 +10,6 @@ import {
   validateSpec,
 } from '../catalog/registration-spec.js';
 import { parseCheck, parseChecks } from '../catalog/reported-checks.js';
-import { validateRegistrationTags } from '../catalog/reserved-tags.js';
 import { buildInstance, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { extractHost, isLoopback } from '../lib/net/address.js';
@@ -22,6 +21,7 @@ import type { CheckReport } from '../model/health-check.js';
 import type { PutCheck } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
+import { MIRRORED_FROM, type ProtocolData } from '../model/instance-extension.js';
 import { fromStateEnum } from '../rpc/proto-conversions.js';
 import type { Service } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
@@ -59,8 +59,7 @@ export function toInstanceSpec(
   const protocol = message.protocol || undefined;
   const registeredAt = message.registeredAt || caller.registeredAt;
   const spec = applySpecDefaults({ ...message, id, address, protocol, state, registeredAt });
-  const validationError =
-    validateSpec(spec) ?? validateRegistrationTags(spec.tags, caller.allowedReservedTag);
+  const validationError = validateSpec(spec);
   return validationError === undefined ? spec : invalidArgument(validationError);
 }
 
@@ -68,6 +67,7 @@ interface RegisterOptions {
   readonly isStatic: boolean;
   readonly takeover: boolean;
   readonly checks?: readonly CheckReport[];
+  readonly protocolData?: ProtocolData | undefined;
 }
 
 export interface ParsedRegistration {
@@ -77,12 +77,13 @@ export interface ParsedRegistration {
 
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover, checks = [] }: RegisterOptions,
+  { isStatic, takeover, checks = [], protocolData }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
   const body = { kind: 'register', service, id, address, port, data, isStatic, takeover } as const;
-  return checks.length === 0 ? body : { ...body, extension: { checks } };
+  if (checks.length === 0 && protocolData === undefined) return body;
+  return { ...body, extension: { checks, ...(protocolData && { protocolData }) } };
 }
 
 /** Returns the instance that a register command has created. */
@@ -105,8 +106,21 @@ export function parseRegisterRequest(
   if (spec instanceof RollcallError) return spec;
   const checks = parseChecks(message.checks);
   if (checks instanceof RollcallError) return checks;
+  const protocolData = message.protocolData && parseProtocolData(message.protocolData, spec);
+  if (protocolData instanceof RollcallError) return protocolData;
   const { static: isStatic, takeover } = message;
-  return { spec, body: toRegisterCommand(spec, { isStatic, takeover, checks }) };
+  return { spec, body: toRegisterCommand(spec, { isStatic, takeover, checks, protocolData }) };
+}
+
+/** Accepts protocol data only on a mirror's copy, for which `authorizeRegister` needs `operate`. */
+function parseProtocolData(
+  { protocol, json }: wire.ProtocolData,
+  { tags }: InstanceSpec,
+): ProtocolData | RollcallError {
+  if (tags[MIRRORED_FROM] === undefined)
+    return invalidArgument(`protocol_data needs the tag ${MIRRORED_FROM}: leave it to a mirror`);
+  if (protocol === 'consul' || protocol === 'eureka') return { protocol, json };
+  return invalidArgument(`protocol_data.protocol must be consul or eureka, not "${protocol}"`);
 }
 
 export function parseUpdateRequest(
@@ -116,6 +130,8 @@ export function parseUpdateRequest(
   if (message.instance === undefined) return invalidArgument('instance must be set');
   if (message.instance.checks.length > 0)
     return invalidArgument('an update cannot change checks: use report_check for each');
+  if (message.instance.protocolData !== undefined)
+    return invalidArgument('an update cannot change protocol_data: register again');
   const spec = toInstanceSpec(message.instance, caller);
   if (spec instanceof RollcallError) return spec;
   return toUpdateCommand(spec, asRevision(message.incarnation));

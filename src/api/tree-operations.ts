@@ -47,7 +47,10 @@ export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
   Get: readOperation(
     'node',
     ({ path }) => checkPath(path) ?? { type: 'get', path },
-    ({ node }) => ({ node: node && toNodeMessage(node) }),
+    ({ node }, { withProtocolData }) => ({
+      node: node && toNodeMessage(node),
+      protocolData: withProtocolData ? node?.extension?.protocolData : undefined,
+    }),
   ),
   List: readOperation(
     'nodes',

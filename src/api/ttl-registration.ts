@@ -31,12 +31,7 @@ import { validateName } from '../model/path.js';
 import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
 import type { Principal, RequestContext } from './member-fanout.js';
-import {
-  type CallerInfo,
-  expectOutcome,
-  expectQueryResult,
-  toRejectionError,
-} from './operation.js';
+import { expectOutcome, expectQueryResult, toRejectionError } from './operation.js';
 import { resolveClientAddress, toInstanceSpec, toRegisterCommand } from './registration.js';
 import { RequestQueue } from './request-queue.js';
 import {
@@ -61,7 +56,7 @@ export interface TtlRegistrationResult {
   readonly drainWaitMs: number;
 }
 
-export interface TtlCaller extends RequestContext, Pick<CallerInfo, 'allowedReservedTag'> {
+export interface TtlCaller extends RequestContext {
   /** The source address of the request. */
   readonly address: string;
   /**
@@ -285,11 +280,9 @@ export class TtlRegistrations {
   ): Omit<TtlConfig, 'merge'> {
     const { deps, service } = this.#context;
     const address = resolveClientAddress(caller.address, service);
-    const { allowedReservedTag } = caller;
     const instanceSpec = toInstanceSpec(message, {
       address,
       registeredAt: deps.wallMs(),
-      allowedReservedTag,
     });
     if (instanceSpec instanceof RollcallError) throw instanceSpec;
     const checks = parseChecks(message.checks);
@@ -431,9 +424,7 @@ async function registerInSession(
 
 function toCommand(spec: TtlSpec, takeover: boolean): Register {
   const { checks = [], protocolData } = spec;
-  const body = toRegisterCommand(spec, { isStatic: false, takeover });
-  if (checks.length === 0 && protocolData === undefined) return body;
-  return { ...body, extension: { checks, ...(protocolData && { protocolData }) } };
+  return toRegisterCommand(spec, { isStatic: false, takeover, checks, protocolData });
 }
 
 /** Returns whether `spec` is what is stored. A check whose output alone differs is unchanged. */

@@ -1,6 +1,6 @@
 /** Generated from proto/rollcall/v1/catalog.proto by scripts/proto.mjs: do not edit. */
 import type { Method } from '../rpc/message-types.js';
-import type { HealthCheck, Maintenance, Override, Stale } from './tree.js';
+import type { HealthCheck, Maintenance, Override, ProtocolData, Stale } from './tree.js';
 
 /** Registers, lists and watches service instances. */
 export type Catalog = {
@@ -537,6 +537,11 @@ export interface RegisterRequest {
   readonly registeredAt: number;
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
+  /**
+   * For `rollcall mirror` only: the Consul or Eureka fields of the original instance. It requires
+   * the tag `mirrored-from`, and the `operate` permission on the service.
+   */
+  readonly protocolData: ProtocolData | undefined;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }
@@ -561,7 +566,7 @@ export interface PreviewRegisterResponse {
 
 /** Replaces the registered properties of an instance. */
 export interface UpdateInstanceRequest {
-  /** The new properties. `checks` must be empty, because an update leaves the checks unchanged. */
+  /** The new properties. `checks` and `protocol_data` must be unset: an update changes neither. */
   readonly instance: RegisterRequest | undefined;
   /**
    * Incarnation of the registration to update. If it does not match the current one, the request

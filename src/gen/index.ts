@@ -124,6 +124,7 @@ export interface Messages {
   PreviewRegisterResponse: catalog.PreviewRegisterResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
+  ProtocolData: tree.ProtocolData;
   PurgeHistoryRequest: tree.PurgeHistoryRequest;
   PurgeHistoryResponse: tree.PurgeHistoryResponse;
   Quota: tree.Quota;

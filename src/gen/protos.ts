@@ -550,6 +550,7 @@ message RegisterRequest {
   bytes secret = 15;
   uint64 registered_at = 16;
   repeated CheckReport checks = 17;
+  ProtocolData protocol_data = 40;
 }
 message RegisterResponse {
   Instance instance = 1;
@@ -1350,10 +1351,16 @@ message GetRequest {
   string path = 1;
   Consistency consistency = 2;
   uint64 min_revision = 3;
+  bool with_protocol_data = 40;
 }
 message GetResponse {
   Node node = 1;
   uint64 revision = 2;
+  ProtocolData protocol_data = 40;
+}
+message ProtocolData {
+  string protocol = 1;
+  string json = 2;
 }
 message ListRequest {
   string path = 1;

@@ -297,12 +297,24 @@ export interface GetRequest {
   readonly consistency: number;
   /** For session-consistency reads: the minimum revision that the member must have applied. */
   readonly minRevision: number;
+  /** For `rollcall mirror`: if true, the response has the instance's `protocol_data`. */
+  readonly withProtocolData: boolean;
 }
 
 export interface GetResponse {
   readonly node: Node | undefined;
   /** The revision at which the read was served. */
   readonly revision: number;
+  /** Set if it was requested, and the node is an instance that has any. */
+  readonly protocolData: ProtocolData | undefined;
+}
+
+/** The fields of a registration that only one protocol has, such as Eureka's VIP addresses. */
+export interface ProtocolData {
+  /** consul or eureka. */
+  readonly protocol: string;
+  /** Opaque JSON. Its format may change in any release. */
+  readonly json: string;
 }
 
 export interface ListRequest {

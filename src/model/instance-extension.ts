@@ -6,6 +6,12 @@
 import type { CheckDefinition, CheckSpec, InstanceHealth } from './health-check.js';
 import type { Revision } from './id-types.js';
 
+/**
+ * The tag of an instance that `rollcall mirror` copied from another registry. Its value names the
+ * mirror. Only such an instance can get its protocol data from a client.
+ */
+export const MIRRORED_FROM = 'mirrored-from';
+
 /** The fields of a registration that only one protocol has. Other protocols do not show them. */
 export interface ProtocolData {
   readonly protocol: 'consul' | 'eureka';

@@ -11,6 +11,7 @@ import type {
   InstanceSpec,
   InstanceState,
 } from '../../model/instance.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import type { PeriodicCheck } from '../../model/periodic-check.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { ServiceSettingsView } from './admin.js';
@@ -103,6 +104,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    * true.
    */
   readonly drainOnSigterm?: boolean | undefined;
+  /**
+   * The Consul or Eureka fields of the instance that `rollcall mirror` copies.
+   * @internal
+   */
+  readonly protocolData?: ProtocolData | undefined;
   /**
    * The instance's health checks. An entry with a `probe` is run periodically, and the instance is
    * STARTING until each of those has passed. An entry with a `status` is a first result, which is

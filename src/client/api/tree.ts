@@ -6,6 +6,7 @@ import type {
   Replacement as WireReplacement,
 } from '../../gen/index.js';
 import type { RollcallError } from '../../model/errors.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
 
 /** Node data. Strings are encoded as UTF-8. */
@@ -219,6 +220,11 @@ export interface TransactionResult {
 export interface Tree {
   /** Returns the node at `path`, or undefined if it does not exist. */
   get(path: string, options?: CallOptions): Promise<TreeNode | undefined>;
+  /**
+   * Returns the Consul or Eureka fields of the instance at this path, for `rollcall mirror`.
+   * @internal
+   */
+  getProtocolData(path: string, options?: CallOptions): Promise<ProtocolData | undefined>;
   /** Returns one page of a node's children, or of its whole subtree if `recursive` is set. */
   list(path: string, options?: ListOptions): Promise<Listing>;
   /**

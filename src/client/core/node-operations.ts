@@ -5,6 +5,7 @@ import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import type { Outgoing } from '../../rpc/message-types.js';
@@ -23,6 +24,7 @@ import {
   type OperationPlan,
   type PathPrefix,
   planGet,
+  planGetProtocolData,
   toReadConsistency,
   toTreeNode,
 } from './operation.js';
@@ -60,6 +62,12 @@ export class TreeCalls implements api.Tree {
       planGet(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
     const pendingNode = this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
     return this.#stripRootPrefix(pendingNode, (node) => node && this.#root.toClientNode(node));
+  }
+
+  getProtocolData(path: string, options: api.CallOptions = {}): Promise<ProtocolData | undefined> {
+    const buildPlan = () =>
+      planGetProtocolData(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
+    return this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
 
   list(path: string, options: api.ListOptions = {}): Promise<api.Listing> {

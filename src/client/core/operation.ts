@@ -14,6 +14,7 @@ import {
   isRollcallError,
   RollcallError,
 } from '../../model/errors.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { NULL_DATA, type TreeNode } from '../../model/node.js';
 import { isWithin, ROOT } from '../../model/path.js';
@@ -316,6 +317,21 @@ export function planGet(
     bytes: getStringLength(path),
     parseResponse: parseGetResponse,
     isValidated,
+  });
+}
+
+export function planGetProtocolData(
+  path: string,
+  readOptions: ReadConsistency,
+): OperationPlan<ProtocolData | undefined> {
+  return createPlan({
+    body: { get: { path, ...readOptions, withProtocolData: true } },
+    isWrite: false,
+    bytes: getStringLength(path),
+    parseResponse: (response) => {
+      const { protocolData: data } = expectResult(response, response.get);
+      return data && ({ protocol: data.protocol, json: data.json } as ProtocolData);
+    },
   });
 }
 

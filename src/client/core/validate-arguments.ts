@@ -265,6 +265,7 @@ const OPTIONS_BY_CALL = {
     sessionTimeoutMs: true,
     graceMs: true,
     drainOnSigterm: true,
+    protocolData: true,
     checks: true,
   } satisfies OptionSchemaFor<api.RegisterOptions>,
   'health check': {

@@ -36,14 +36,14 @@ export interface RegisterResult {
 
 export function planRegister(
   spec: InstanceSpec,
-  registrationFlags: { readonly takeover: boolean; readonly static: boolean },
+  options: Pick<Outgoing<wire.RegisterRequest>, 'takeover' | 'static' | 'protocolData'>,
   checks: readonly CheckReport[] = [],
 ): OperationPlan<RegisterResult> {
-  const body = { register: { ...toRegisterRequest(spec), ...registrationFlags, checks } };
+  const body = { register: { ...toRegisterRequest(spec), ...options, checks } };
   return createPlan({
     body,
     isWrite: true,
-    bytes: estimateBytes(spec) + estimateBytes(checks),
+    bytes: estimateBytes(spec) + estimateBytes(checks) + (options.protocolData?.json?.length ?? 0),
     parseResponse: parseRegisterResponse,
   });
 }

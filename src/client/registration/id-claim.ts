@@ -13,6 +13,7 @@ import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { CheckReport } from '../../model/health-check.js';
 import type { InstanceSpec } from '../../model/instance.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { TransactionBuilder } from '../core/node-operations.js';
@@ -57,6 +58,7 @@ export function isTransient({ code, retryable }: RollcallError): boolean {
 export interface ClaimOptions {
   readonly takeover: boolean;
   readonly static: boolean;
+  readonly protocolData?: ProtocolData | undefined;
   /** The first results of the instance's health checks. */
   readonly checks: readonly CheckReport[];
 }

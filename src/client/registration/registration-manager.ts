@@ -101,6 +101,7 @@ export class Registrations {
     const claimOptions = {
       takeover: options.takeover === true,
       static: options.static === true,
+      protocolData: options.protocolData,
       checks,
     };
     const registrationDeps = this.#createRegistrationDeps(options, target);

@@ -4,7 +4,6 @@
  * Consul clients read is included, even where Consul may omit it.
  */
 import { createHash } from 'node:crypto';
-import { withoutReservedTags } from '../../catalog/reserved-tags.js';
 import { parseIp } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
 import { getConsulServiceData } from './metadata.js';
@@ -52,7 +51,7 @@ function toConsulMeta(instance: Instance): Readonly<Record<string, string>> {
 }
 
 function allTags({ tags, zone }: Instance): Readonly<Record<string, string>> {
-  return { ...withoutReservedTags(tags), ...(zone !== '' && { zone }) };
+  return { ...tags, ...(zone !== '' && { zone }) };
 }
 
 export function toConsulServiceId(instance: Instance): string {

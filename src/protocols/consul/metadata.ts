@@ -99,33 +99,9 @@ export function toInstanceTags(
   return { ...Object.fromEntries(pairs), ...meta };
 }
 
-/** The reserved tag that holds `ConsulMetadata` as JSON. It is hidden from Consul clients. */
-export const CONSUL_METADATA_TAG = 'consul';
-
-export interface ConsulMetadata {
-  readonly id: string;
-  readonly from: string;
-  readonly tags: readonly string[];
-  readonly meta: readonly string[];
-}
-
 /** Returns the name part of a Consul tag, such as "version" for "version=2". */
 function tagName(tag: string): string {
   return tag.split('=', 1)[0]!;
-}
-
-/**
- * Converts Consul tags and metadata to catalog tags. For non-Consul clients, "version=2" becomes a
- * tag with a value.
- */
-export function toCatalogTags(
-  metadata: ConsulMetadata,
-  meta: Readonly<Record<string, string>>,
-): Record<string, string> {
-  return {
-    ...toInstanceTags(metadata.tags, meta),
-    [CONSUL_METADATA_TAG]: JSON.stringify(metadata),
-  };
 }
 
 /**

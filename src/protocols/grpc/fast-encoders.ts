@@ -16,6 +16,7 @@ import type { Outgoing } from '../../rpc/message-types.js';
 import { EVENT_TYPES, NODE_KINDS } from '../../rpc/proto-conversions.js';
 import { MessageWriter } from '../../rpc/protobuf-writer.js';
 import { codec } from '../../rpc/service-definitions.js';
+import type { Service } from '../../server/member-api.js';
 
 export function writeStat(writer: MessageWriter, field: number, stat: NodeStat): void {
   const start = writer.begin(field);
@@ -150,8 +151,14 @@ export const FAST_TREE_OPERATIONS = {
   },
   Get: {
     ...TREE_OPERATIONS.Get,
-    toResponse: (delivery: SuccessDelivery) =>
-      encodeMessage(writeGetResponse, expectQueryResult(delivery, 'node').node, delivery.revision),
+    toResponse: (delivery: SuccessDelivery, message: wire.GetRequest, service: Service) =>
+      message.withProtocolData
+        ? TREE_OPERATIONS.Get.toResponse(delivery, message as never, service)
+        : encodeMessage(
+            writeGetResponse,
+            expectQueryResult(delivery, 'node').node,
+            delivery.revision,
+          ),
   },
 };
 

@@ -421,6 +421,7 @@ function addFastResponse(
     return true;
   }
   if (delivery.type !== 'queryResult' || delivery.result.type !== 'node') return false;
+  if ((responseState as wire.GetRequest).withProtocolData) return false;
   frames.addNode(delivery.id, delivery.result.node, delivery.revision);
   return true;
 }

@@ -5,7 +5,13 @@
  * the required grant.
  */
 
-import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
+import {
+  decodeSpec,
+  instancePath,
+  isInstancePath,
+  SERVICES_ROOT,
+  servicePath,
+} from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Verb } from '../../model/access.js';
 import type {
@@ -21,6 +27,7 @@ import type {
 import type { RejectedOutcome } from '../../model/command-outcome.js';
 import type { SetHostMaintenance } from '../../model/health-commands.js';
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
+import { MIRRORED_FROM } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
@@ -56,9 +63,18 @@ export function authorizeRegister(
   if (body.isStatic && body.extension?.host === undefined)
     return checkGrant(context, 'operate', path);
   const denial = checkGrant(context, 'register', path);
-  return denial === undefined && displacesStatic(body, context)
+  return denial === undefined && (displacesStatic(body, context) || copiesProtocolData(body))
     ? checkGrant(context, 'operate', path)
     : denial;
+}
+
+/**
+ * Returns whether a mirror's copy has protocol data. No adapter has derived that data from the
+ * instance, so it can make Consul or Eureka clients see another service's ID or VIP address.
+ */
+function copiesProtocolData({ service, id, data, extension }: Register): boolean {
+  if (extension?.protocolData === undefined) return false;
+  return decodeSpec(service, id, data)?.tags[MIRRORED_FROM] !== undefined;
 }
 
 /**

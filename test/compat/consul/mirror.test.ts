@@ -73,8 +73,12 @@ test(
       { Service: { ID: 'web/1', Tags: web.Tags } },
     ]);
 
-    await put(sourceConsul.address, 'check/fail/service:two');
-    await waitForInstances(['old-two@c1 DOWN 2', 'old-web%2F1@c1 UP 1']);
+    await put(sourceConsul.address, 'check/fail/service:two?note=full');
+    const copies = await waitForInstances(['old-two@c1 DOWN 2', 'old-web%2F1@c1 UP 1']);
+    expect(copies.find(({ port }) => port === 2)?.checks).toMatchObject([
+      { id: 'serfHealth', status: 'passing' },
+      { id: 'service:two', kind: 'ttl', status: 'critical', output: 'full' },
+    ]);
     await put(sourceConsul.address, 'service/deregister/two');
     await waitForInstances(['old-web%2F1@c1 UP 1']);
     await put(sourceConsul.address, 'service/register', { ...web, ID: 'three', Port: 3 });

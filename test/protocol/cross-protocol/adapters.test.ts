@@ -1,6 +1,6 @@
 /**
  * Tests how the Consul, Eureka, DNS, REST and Prometheus adapters apply weights and traffic splits,
- * report timed-out instances that are still listed, and reject reserved tags.
+ * report timed-out instances that are still listed, and keep their own fields out of tags.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
@@ -9,7 +9,7 @@ import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { connect } from '../../support/client.js';
-import { errorWith, mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/errors.js';
 import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
@@ -162,43 +162,49 @@ test("Consul's agent endpoints return the registered weight and status, not the 
   expect((await getJson(CONSUL, '/v1/agent/checks'))['service:own'].Status).toBe('passing');
 });
 
-describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {
-  const tags = { [name]: '{}' };
-  const target = { address: '10.0.1.1', port: 80 };
-  const expectedError = errorWith('INVALID_ARGUMENT', `"${name}"`);
-
-  test('the SDK rejects a reserved tag with INVALID_ARGUMENT on registration and on update', async () => {
-    await expect(client.register('reserved', { ...target, tags })).rejects.toEqual(expectedError);
-    const registration = await client.register('reserved', target);
-    await expect(registration.set({ tags })).rejects.toEqual(expectedError);
-    await registration.close();
+test('the tags consul and eureka are ordinary tags in every protocol', async () => {
+  const tags = { consul: 'a', eureka: 'b' };
+  await using _ = await client.register('tagged', { address: '10.0.1.1', port: 80, tags });
+  const write = (listener: number, method: string, path: string, body: object) =>
+    request(listener, path, { method, body: JSON.stringify(body) });
+  await write(REST, 'PUT', '/api/v1/services/tagged/instances/a', { port: 81, tags });
+  await write(CONSUL, 'PUT', '/v1/agent/service/register', {
+    Name: 'tagged',
+    Port: 82,
+    Meta: tags,
   });
-
-  test('a reserved tag is accepted on an instance that has the mirrored-from tag', async () => {
-    const mirroredTags = { ...tags, 'mirrored-from': 'other' };
-    const registration = await client.register('reserved', { ...target, tags: mirroredTags });
-    expect((await client.instances('reserved')).instances).toMatchObject([{ tags: mirroredTags }]);
-    await registration.close();
-  });
-
-  const consulBody = (fields: object) => ({ Name: 'reserved', Port: 80, ...fields });
-  const eurekaBody = { instance: { hostName: 'h', port: 80, metadata: tags } };
-  test.each([
-    ['REST', REST, 'PUT', '/api/v1/services/reserved/instances/a', { port: 80, tags }],
-    [
-      'Consul Tags',
-      CONSUL,
-      'PUT',
-      '/v1/agent/service/register',
-      consulBody({ Tags: [`${name}=1`] }),
-    ],
-    ['Consul Meta', CONSUL, 'PUT', '/v1/agent/service/register', consulBody({ Meta: tags })],
-    ['Eureka metadata', EUREKA, 'POST', '/eureka/apps/RESERVED', eurekaBody],
-  ])(
-    'a registration with a reserved tag in %s is rejected with 400',
-    async (_, listener, method, path, body) => {
-      const response = await request(listener, path, { method, body: JSON.stringify(body) });
-      expect([response.status, await response.text()]).toEqual([400, mentioning(name, 'reserved')]);
-    },
+  const instance = { hostName: 'h', port: 83, metadata: tags };
+  await write(EUREKA, 'POST', '/eureka/apps/TAGGED', { instance });
+  const { instances } = await client.instances('tagged');
+  expect(instances.map((listed) => listed.tags)).toEqual(Array(4).fill(tags));
+  expect(await getJson(CONSUL, '/v1/catalog/service/tagged')).toMatchObject(
+    Array(4).fill({ ServiceMeta: tags }),
   );
+  const { application } = await getJson(EUREKA, '/eureka/apps/TAGGED');
+  expect(application.instance).toMatchObject(Array(4).fill({ metadata: tags }));
+});
+
+test.each([
+  ['check/warn/service:e', 'check/pass/service:e', 'UP'],
+  ['check/fail/service:e', 'check/pass/service:e', 'DOWN'],
+  ['service/maintenance/e?enable=true', 'service/maintenance/e?enable=false', 'OUT_OF_SERVICE'],
+  ['maintenance?enable=true', 'maintenance?enable=false', 'OUT_OF_SERVICE'],
+])("after Consul's %s, and until %s, Eureka's lists show %s", async (start, end, status) => {
+  const put = (path: string, body = '') =>
+    request(CONSUL, `/v1/agent/${path}`, { method: 'PUT', body });
+  const readStatuses = () =>
+    Promise.all(
+      ['apps', 'apps/delta'].map(async (path) => {
+        const { applications } = await getJson(EUREKA, `/eureka/${path}`);
+        const isChecked = ({ name }: { name: string }) => name === 'CHECKED';
+        return applications.application.find(isChecked).instance[0].status;
+      }),
+    );
+  const Check = { TTL: '1h', Status: 'passing' };
+  await put('service/register', JSON.stringify({ ID: 'e', Name: 'checked', Port: 80, Check }));
+  expect(await readStatuses()).toEqual(['UP', 'UP']);
+  await put(start);
+  expect(await readStatuses()).toEqual([status, status]);
+  await put(end);
+  expect(await readStatuses()).toEqual(['UP', 'UP']);
 });

@@ -142,26 +142,6 @@ describe('requests with invalid values', () => {
       ],
       ['port 0', typedRequest(Catalog.RegisterStream, { service: 'f9' }), 'INVALID_ARGUMENT'],
       [
-        'tag consul in RegisterStream',
-        typedRequest(Catalog.RegisterStream, { service: 'f9', port: 1, tags: { consul: '' } }),
-        'INVALID_ARGUMENT',
-      ],
-      [
-        'tag eureka in RegisterTtl',
-        typedRequest(Catalog.RegisterTtl, { service: 'f9', port: 1, tags: { eureka: '' } }),
-        'INVALID_ARGUMENT',
-      ],
-      [
-        'tag consul in Register',
-        typedRequest(Catalog.Register, {
-          service: 'f9',
-          port: 1,
-          static: true,
-          tags: { consul: '' },
-        }),
-        'INVALID_ARGUMENT',
-      ],
-      [
         'port 65536',
         typedRequest(Catalog.RegisterStream, { service: 'f9', port: 65_536 }),
         'INVALID_ARGUMENT',

@@ -384,6 +384,7 @@ export const LAYERS: readonly Layer[] = [
       'cli',
       'protocols/zookeeper/jute',
       'protocols/consul/metadata.ts',
+      'health/check-output.ts',
     ],
     packages: ['commander', 'node:'],
   },

@@ -1,6 +1,7 @@
 /**
  * Checks that one malformed instance cannot break the Consul, Eureka or DNS response for its whole
- * service. Such an instance can exist because writing its node directly bypasses validation.
+ * service. Such an instance can exist because writing its node directly bypasses validation, and
+ * a mirror copies protocol data unchecked.
  */
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
@@ -9,6 +10,7 @@ import { readSettingsView } from '../../../src/catalog/service-view.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { decodeSpec } from '../../../src/codec/instance.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { EMPTY_EXTENSION } from '../../../src/model/extension-changes.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { HEALTH_ENTRY_SELECTORS } from '../../../src/protocols/consul/filter/selectors.js';
 import {
@@ -42,21 +44,22 @@ function corrupted(valid: object, fields: readonly string[]) {
   return changes.map((changedFields) => ({ ...valid, ...changedFields }));
 }
 
-function tagText(valid: object, fields: readonly string[]) {
+function jsonText(valid: object, fields: readonly string[]) {
   const json = fc.oneof({ arbitrary: corrupted(valid, fields), weight: 4 }, anything);
   return json.map((value) => JSON.stringify(value));
 }
 
 const arbitraryInstance = fc
   .record({
-    consul: tagText({ id: 'x', from: '', tags: [], meta: [] }, [
+    consul: jsonText({ id: 'x', tags: [], meta: [] }, [
       'id',
       'tags',
       'meta',
-      'maintenance',
-      'probes',
+      'weights',
+      'taggedAddresses',
+      'node',
     ]),
-    eureka: tagText({}, [
+    eureka: jsonText({}, [
       'hostName',
       'ipAddr',
       'homePageUrl',
@@ -71,6 +74,7 @@ const arbitraryInstance = fc
       'vipAddress',
       'overriddenStatus',
     ]),
+    protocol: fc.constantFrom('consul', 'eureka'),
     tags: fc.dictionary(name, anything),
     json: corrupted({ address: '10.0.0.2', port: 1 }, [
       'weight',
@@ -83,9 +87,10 @@ const arbitraryInstance = fc
       'basePath',
     ]),
   })
-  .map(({ consul, eureka, tags, json }) => {
-    const text = JSON.stringify({ ...json, tags: { ...tags, consul, eureka, version: '2' } });
-    return instance(decodeSpec('web', 'bad', Buffer.from(text))!);
+  .map(({ protocol, tags, json, ...data }) => {
+    const text = JSON.stringify({ ...json, tags: { ...tags, version: '2' } });
+    const extension = { ...EMPTY_EXTENSION, protocolData: { protocol, json: data[protocol] } };
+    return { ...instance(decodeSpec('web', 'bad', Buffer.from(text))!), extension };
   });
 
 function checkWithMalformedInstance(
@@ -120,7 +125,6 @@ test('Consul responses keep their field types when a service has a malformed ins
       const { ID, Tags, Meta, Weights } = Service;
       expect([ID, ...Tags, ...Object.values(Meta)]).toSatisfy(areStrings);
       expect(Weights.Passing).toSatisfy(isInt32);
-      expect(Object.keys(Meta)).not.toContain('consul');
     }
     await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
     const catalog = makeCatalog(instances);
@@ -140,8 +144,7 @@ test('Eureka responses keep their field types when a service has a malformed ins
       expect(entry.leaseInfo.durationInSecs).toSatisfy(isInt32);
       expect(entry.leaseInfo.registrationTimestamp).toSatisfy(Number.isSafeInteger);
       expect(entry.lastDirtyTimestamp).toMatch(/^\d{1,16}$/);
-      for (const key of ['@class', 'consul', 'eureka'])
-        expect(Object.keys(entry.metadata)).not.toContain(key);
+      expect(Object.keys(entry.metadata)).not.toContain('@class');
     }
     new SaxesParser().write(String(await encodeApplications(catalog, 'xml', systemTime))).close();
   }));

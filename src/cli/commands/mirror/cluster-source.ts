@@ -2,9 +2,14 @@
 import { connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
-import { memoizeWeak } from '../../../lib/collections/group-by.js';
-import type { Instance, InstanceSpec } from '../../../model/instance.js';
-import { CatalogReplica, type MirrorSource, type SourceListReader } from './source-interface.js';
+import type { Instance } from '../../../model/instance.js';
+import {
+  CatalogReplica,
+  type MirrorSource,
+  readProtocolData,
+  type SourceInstance,
+  type SourceListReader,
+} from './source-interface.js';
 
 /**
  * How long the watch may stay stale before the source counts as unreachable. This tolerates a
@@ -16,10 +21,9 @@ const STALE_MS_MAX = 5_000;
  * Returns the spec to mirror for an instance. A suspect (timed out, but possibly alive) is copied
  * as DOWN, because a registration cannot be marked as suspect.
  */
-const toMirroredSpec = memoizeWeak(
-  (instance: Instance): InstanceSpec =>
-    getDisplayState(instance) === 'SUSPECT' ? { ...instance, state: 'DOWN' } : instance,
-);
+function toMirroredSpec(instance: Instance, withData: SourceInstance): SourceInstance {
+  return getDisplayState(instance) === 'SUSPECT' ? { ...withData, state: 'DOWN' } : withData;
+}
 
 export class ClusterSource implements MirrorSource {
   readonly name: string;
@@ -40,10 +44,7 @@ export class ClusterSource implements MirrorSource {
     // Start with a linearizable read, because a partitioned member would serve stale state.
     await client.get(SERVICES_ROOT, { signal });
     const nodes = new CatalogReplica();
-    const readList = () => ({
-      instances: [...nodes.instances.values()].map(toMirroredSpec),
-      unusable: [],
-    });
+    const specs = new WeakMap<Instance, SourceInstance>();
     const watch = client.watch(SERVICES_ROOT, { scope: 'subtree', signal });
     let hasSnapshot = false;
     let staleTimer: NodeJS.Timeout | undefined;
@@ -56,7 +57,15 @@ export class ClusterSource implements MirrorSource {
         // to re-register.
         if (event.type === 'snapshot' && hasSnapshot) return;
         hasSnapshot ||= event.type === 'snapshot';
-        if (nodes.applyEvent(event)) yield readList;
+        if (!nodes.applyEvent(event)) continue;
+        const instances = [...nodes.instances.values()];
+        const changed = instances.filter((instance) => !specs.has(instance));
+        for (const [instance, withData] of await readProtocolData(client, changed, signal))
+          specs.set(instance, toMirroredSpec(instance, withData));
+        yield () => ({
+          instances: instances.map((instance) => specs.get(instance)!),
+          unusable: [],
+        });
       }
     } finally {
       clearTimeout(staleTimer);

@@ -1,31 +1,36 @@
 /**
- * Mirror source that reads the instances of a running Consul. Two blocking queries (long polls)
+ * Mirror source that reads the instances of a running Consul. Blocking queries (long polls)
  * wait for changes to services and to health checks; after a change, all instances are read again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { applySpecDefaults } from '../../../catalog/registration-spec.js';
+import { validateCheckReport } from '../../../codec/instance-extension.js';
+import { truncateOutput } from '../../../health/check-output.js';
 import {
   CONSUL_CONCURRENT_REQUESTS_MAX,
   CONSUL_READ_PAUSE_MS,
   CONSUL_RESPONSE_CHARACTERS_MAX,
 } from '../../../model/client-limits.js';
-import type { InstanceSpec } from '../../../model/instance.js';
+import { CHECK_KINDS, CHECK_STATUSES, type CheckReport } from '../../../model/health-check.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../model/limits.js';
 import {
-  type ConsulMetadata,
+  type ConsulServiceData,
+  encodeConsulServiceData,
   fromConsulWeight,
   toCatalogId,
-  toCatalogTags,
+  toInstanceTags,
 } from '../../../protocols/consul/metadata.js';
 import {
   forEachInBatches,
   type MirrorSource,
   readBodyUpTo,
+  type SourceInstance,
   type SourceListReader,
 } from './source-interface.js';
 
 const SERVICES_PATH = '/v1/catalog/services';
-/** A blocking query on this path returns when any check enters or leaves the critical state. */
-const CRITICAL_CHECKS_PATH = '/v1/health/state/critical';
+/** Blocking queries on these paths return when any check changes its status. */
+const CHECKS_PATHS = ['/v1/health/state/critical', '/v1/health/state/warning'];
 /** The service under which Consul's own servers register. It is not mirrored. */
 const CONSUL_OWN_SERVICE = 'consul';
 /** Timeout of a non-blocking request. */
@@ -44,9 +49,18 @@ export interface ConsulHealthEntry {
     readonly Port: number;
     readonly Tags?: readonly string[] | null;
     readonly Meta?: Readonly<Record<string, string>> | null;
-    readonly Weights?: { readonly Passing: number } | null;
+    readonly Weights?: ConsulServiceData['weights'] | null;
+    readonly TaggedAddresses?: ConsulServiceData['taggedAddresses'] | null;
   };
-  readonly Checks?: readonly { readonly Status: string; readonly Notes?: string }[] | null;
+  readonly Checks?: readonly ConsulCheck[] | null;
+}
+
+interface ConsulCheck {
+  readonly CheckID: string;
+  readonly Status: string;
+  readonly Type?: string;
+  readonly Notes?: string;
+  readonly Output?: string;
 }
 
 export class ConsulSource implements MirrorSource {
@@ -59,7 +73,7 @@ export class ConsulSource implements MirrorSource {
   readonly #endpoint: string;
   readonly #headers: Readonly<Record<string, string>>;
   /** Specs keyed by their JSON, so that an unchanged instance keeps the same object identity. */
-  #specCache = new Map<string, InstanceSpec>();
+  #specCache = new Map<string, SourceInstance>();
 
   /** `token` is the Consul ACL token, or empty if none is needed. */
   constructor(endpoint: string, token: string) {
@@ -73,14 +87,13 @@ export class ConsulSource implements MirrorSource {
       const startedMs = performance.now();
       // Fetch the indexes first, so that any change during the read below makes the blocking
       // queries return immediately.
-      const [services, checks] = [
-        await this.#request(SERVICES_PATH, signal),
-        await this.#request(CRITICAL_CHECKS_PATH, signal),
-      ];
+      const services = await this.#request(SERVICES_PATH, signal);
+      const indexes = new Map([[SERVICES_PATH, services.index]]);
+      for (const path of CHECKS_PATHS) indexes.set(path, (await this.#request(path, signal)).index);
       const instances = await this.#fetchInstances(Object.keys(JSON.parse(services.body)), signal);
       yield () => ({ instances, unusable: [] });
       const pauseMs = Math.max(CONSUL_READ_PAUSE_MS, performance.now() - startedMs);
-      await this.#waitForChange(services.index, checks.index, signal);
+      await this.#waitForChange(indexes, signal);
       await sleep(pauseMs, undefined, { signal });
     }
   }
@@ -88,8 +101,8 @@ export class ConsulSource implements MirrorSource {
   async #fetchInstances(
     services: readonly string[],
     signal: AbortSignal,
-  ): Promise<readonly InstanceSpec[]> {
-    const specs = new Map<string, InstanceSpec>();
+  ): Promise<readonly SourceInstance[]> {
+    const specs = new Map<string, SourceInstance>();
     const serviceNames = services.filter((name) => name !== CONSUL_OWN_SERVICE);
     await forEachInBatches(serviceNames, CONSUL_CONCURRENT_REQUESTS_MAX, async (name) => {
       const { body } = await this.#request(
@@ -106,18 +119,13 @@ export class ConsulSource implements MirrorSource {
     return [...specs.values()];
   }
 
-  /** Resolves when the index of the services or of the critical checks changes. */
-  async #waitForChange(
-    servicesIndex: number,
-    checksIndex: number,
-    signal: AbortSignal,
-  ): Promise<void> {
+  /** Resolves when the index of one of the paths changes. */
+  async #waitForChange(indexes: ReadonlyMap<string, number>, signal: AbortSignal): Promise<void> {
     const cancelController = new AbortController();
     const combinedSignal = AbortSignal.any([signal, cancelController.signal]);
-    const blockingQueries = [
-      this.#waitForNewIndex(SERVICES_PATH, servicesIndex, combinedSignal),
-      this.#waitForNewIndex(CRITICAL_CHECKS_PATH, checksIndex, combinedSignal),
-    ] as const;
+    const blockingQueries = [...indexes].map(([path, index]) =>
+      this.#waitForNewIndex(path, index, combinedSignal),
+    );
     try {
       await Promise.race(blockingQueries);
     } finally {
@@ -165,28 +173,50 @@ function describeFetchError({ message, cause }: TypeError): string {
  * Converts a Consul entry to an instance spec. The ID includes the node name, because Consul
  * service IDs are unique only per node.
  */
-export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): InstanceSpec {
-  const { ID: id, Service: service, Port: port, Weights } = Service;
+export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): SourceInstance {
+  const { ID: id, Service: service, Port: port, Weights, TaggedAddresses } = Service;
+  const tags = Service.Tags ?? [];
   const meta = Service.Meta ?? {};
-  const consulFields: ConsulMetadata = {
+  const protocolData = encodeConsulServiceData({
     id,
-    from: '',
-    tags: Service.Tags ?? [],
+    tags,
     meta: Object.keys(meta),
-  };
+    ...(Weights && { weights: Weights }),
+    ...(TaggedAddresses && { taggedAddresses: TaggedAddresses }),
+  });
   // Treat suspects (timed-out instances) as DOWN too. Rollcall's Consul-compatible API reports them
   // as passing, with the note "suspect".
   const isDown = (Checks ?? []).some(
     ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
   );
-  return applySpecDefaults({
+  const spec = applySpecDefaults({
     service,
     port,
     id: toCatalogId(id, Node.Node),
     address: Service.Address || Node.Address,
     zone: meta.zone,
     weight: fromConsulWeight(Weights?.Passing ?? 1),
-    tags: toCatalogTags(consulFields, meta),
+    tags: toInstanceTags(tags, meta),
     state: isDown ? 'DOWN' : 'UP',
   });
+  return { ...spec, protocolData, checks: toCheckReports(Checks ?? []) };
+}
+
+/**
+ * Converts the checks of a service and its node. Beyond the limit, the worst are copied. A check
+ * that the catalog would reject, such as one with a very long ID, must not cost the instance.
+ */
+function toCheckReports(checks: readonly ConsulCheck[]): readonly CheckReport[] {
+  const reports = checks.map(({ CheckID, Status, Type, Notes, Output }) => ({
+    id: CheckID,
+    kind: CHECK_KINDS.find((kind) => kind === Type) ?? 'custom',
+    status: CHECK_STATUSES.find((status) => status === Status) ?? 'passing',
+    // The reason for maintenance mode is in the notes.
+    output: truncateOutput(Output || Notes || ''),
+  }));
+  const valid = reports.filter((report) => validateCheckReport(report) === undefined);
+  const severity = ({ status }: CheckReport) => CHECK_STATUSES.indexOf(status);
+  const distinct = [...new Map(valid.map((report) => [report.id, report])).values()];
+  if (distinct.length <= CHECKS_PER_INSTANCE_MAX) return distinct;
+  return distinct.sort((a, b) => severity(b) - severity(a)).slice(0, CHECKS_PER_INSTANCE_MAX);
 }

@@ -4,16 +4,12 @@
  */
 
 import { validateSpec } from '../../../catalog/registration-spec.js';
-import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
 import type { InstanceFields } from '../../../client/index.js';
 import { instancePath } from '../../../codec/instance.js';
-import {
-  type Instance,
-  type InstanceSpec,
-  pickRegistrationFields,
-} from '../../../model/instance.js';
+import { type Instance, pickRegistrationFields } from '../../../model/instance.js';
+import { MIRRORED_FROM } from '../../../model/instance-extension.js';
 import { validateName } from '../../../model/path.js';
-import type { SourceList } from './source-interface.js';
+import type { SourceInstance, SourceList } from './source-interface.js';
 
 export interface MirrorState {
   readonly tag: string;
@@ -23,11 +19,11 @@ export interface MirrorState {
    * The mirrored instances that this process has registered, by path, with their last submitted
    * specs.
    */
-  readonly ownCopies: ReadonlyMap<string, InstanceSpec>;
+  readonly ownCopies: ReadonlyMap<string, SourceInstance>;
 }
 
 export interface PlannedClaim {
-  readonly spec: InstanceSpec;
+  readonly spec: SourceInstance;
   /** Whether to take over a registration that a previous mirror left behind. */
   readonly takeover: boolean;
 }
@@ -35,7 +31,7 @@ export interface PlannedClaim {
 export interface ReconcilePlan {
   /** The mirrored instances to register, by catalog path. */
   readonly claims: ReadonlyMap<string, PlannedClaim>;
-  readonly changes: ReadonlyMap<string, InstanceSpec>;
+  readonly changes: ReadonlyMap<string, SourceInstance>;
   /** Catalog paths of the instances that this process mirrored and must now deregister. */
   readonly leaves: readonly string[];
   /** Copies left by a previous mirror that must be removed. */
@@ -53,7 +49,7 @@ export interface ReconcilePlan {
 }
 
 export function planReconciliation(
-  desired: ReadonlyMap<string, InstanceSpec>,
+  desired: ReadonlyMap<string, SourceInstance>,
   { tag, catalog, ownCopies }: MirrorState,
 ): ReconcilePlan {
   const foreignAddresses = collectForeignAddresses(catalog, tag);
@@ -104,21 +100,27 @@ function collectForeignAddresses(
 }
 
 /** Cache of serialized specs, because every reconciliation pass compares thousands of them. */
-const serializedSpecs = new WeakMap<InstanceSpec, string>();
+const serializedSpecs = new WeakMap<SourceInstance, string>();
 
-function serializeSpec(spec: InstanceSpec): string {
-  const text = serializedSpecs.get(spec) ?? JSON.stringify(toInstanceFields(spec));
+function serializeSpec(spec: SourceInstance): string {
+  const text =
+    serializedSpecs.get(spec) ?? JSON.stringify(toInstanceFields(spec)) + serializeExtension(spec);
   serializedSpecs.set(spec, text);
   return text;
 }
 
-function addressKey({ service, address, port }: InstanceSpec): string {
+/** Serializes what only a new registration can change. As in the catalog, output alone does not. */
+export function serializeExtension({ checks = [], protocolData }: SourceInstance): string {
+  return JSON.stringify([checks.map(({ id, kind, status }) => [id, kind, status]), protocolData]);
+}
+
+function addressKey({ service, address, port }: SourceInstance): string {
   return `${service} ${address} ${port}`;
 }
 
 interface MirroredInstance {
   readonly path: string;
-  readonly spec: InstanceSpec;
+  readonly spec: SourceInstance;
   readonly validationError: string | undefined;
 }
 
@@ -128,7 +130,7 @@ interface MirroredInstance {
  */
 export class InstanceCopier {
   readonly #tag: string;
-  readonly #cache = new WeakMap<InstanceSpec, MirroredInstance>();
+  readonly #cache = new WeakMap<SourceInstance, MirroredInstance>();
 
   constructor(tag: string) {
     this.#tag = tag;
@@ -140,7 +142,7 @@ export class InstanceCopier {
    */
   copy({ instances, unusable }: SourceList) {
     /** The copies, by catalog path. */
-    const specs = new Map<string, InstanceSpec>();
+    const specs = new Map<string, SourceInstance>();
     const errors = [...unusable];
     for (const instance of instances) {
       if (instance.tags[MIRRORED_FROM] !== undefined) continue;
@@ -153,7 +155,7 @@ export class InstanceCopier {
     return { specs, unusable: errors };
   }
 
-  #copy(instance: InstanceSpec): MirroredInstance {
+  #copy(instance: SourceInstance): MirroredInstance {
     const cached = this.#cache.get(instance);
     if (cached !== undefined) return cached;
     assertStringFields(instance);
@@ -169,7 +171,7 @@ export class InstanceCopier {
  * Throws unless all text fields are strings. The source's response is untrusted and may contain any
  * JSON value.
  */
-function assertStringFields({ service, id, tags, ...otherFields }: InstanceSpec): void {
+function assertStringFields({ service, id, tags, ...otherFields }: SourceInstance): void {
   const { address, protocol, basePath, zone } = otherFields;
   for (const value of [service, id, address, protocol, basePath, zone, ...Object.values(tags)])
     if (typeof value !== 'string')
@@ -180,7 +182,7 @@ function assertStringFields({ service, id, tags, ...otherFields }: InstanceSpec)
  * Returns the copy of an instance. Its ID is prefixed with the tag, so that it never collides with
  * a server that registers itself.
  */
-function toTaggedCopy(instance: InstanceSpec, tag: string): InstanceSpec {
+function toTaggedCopy(instance: SourceInstance, tag: string): SourceInstance {
   const tags = { ...instance.tags, [MIRRORED_FROM]: tag };
   return { ...instance, id: `${tag}-${instance.id}`, tags };
 }
@@ -189,6 +191,6 @@ function toTaggedCopy(instance: InstanceSpec, tag: string): InstanceSpec {
  * Returns the registration fields of a spec, without the service name and ID that identify the
  * instance.
  */
-export function toInstanceFields(spec: InstanceSpec): InstanceFields {
+export function toInstanceFields(spec: SourceInstance): InstanceFields {
   return { port: spec.port, ...pickRegistrationFields(spec) };
 }

@@ -5,7 +5,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
 import { isTransient } from '../../../client/registration/id-claim.js';
@@ -18,7 +17,8 @@ import {
   MIRROR_SESSION_MS,
 } from '../../../model/client-limits.js';
 import { isRollcallError } from '../../../model/errors.js';
-import type { Instance, InstanceSpec } from '../../../model/instance.js';
+import type { Instance } from '../../../model/instance.js';
+import { MIRRORED_FROM } from '../../../model/instance-extension.js';
 import {
   LOG_LINE_CHARACTERS_MAX,
   MASS_DISCONNECT_SESSIONS_MIN,
@@ -33,12 +33,15 @@ import {
   type PlannedClaim,
   planReconciliation,
   type ReconcilePlan,
+  serializeExtension,
   toInstanceFields,
 } from './reconcile-plan.js';
 import {
   CatalogReplica,
   forEachInBatches,
   type MirrorSource,
+  readProtocolData,
+  type SourceInstance,
   type SourceListReader,
 } from './source-interface.js';
 
@@ -154,7 +157,7 @@ export class Mirror {
 
   async #reconcileLoop(signal: AbortSignal): Promise<void> {
     while (this.#catalog === undefined && !signal.aborted) await this.#notifier.wait();
-    const desired = new DesiredInstances(this.#existingCopies());
+    const desired = new DesiredInstances(await this.#readExistingCopies(signal));
     while (!signal.aborted) {
       const nextMs = await this.#reconcile(desired);
       const timer = setTimeout(() => this.#notifier.notify(), nextMs);
@@ -217,10 +220,20 @@ export class Mirror {
    * Returns the mirrored instances that already exist: those left in the catalog by a previous
    * mirror process, and those registered by this one.
    */
-  #existingCopies(): ReadonlyMap<string, InstanceSpec> {
-    const instances = [...(this.#catalog?.instances ?? [])];
-    const leftoverCopies = instances.filter(([, { tags }]) => tags[MIRRORED_FROM] === this.#tag);
-    return new Map<string, InstanceSpec>([...leftoverCopies, ...this.#copies.specs()]);
+  async #readExistingCopies(signal: AbortSignal): Promise<Specs> {
+    while (!signal.aborted) {
+      const instances = [...this.#catalog!.instances.values()];
+      const leftovers = instances.filter(({ tags }) => tags[MIRRORED_FROM] === this.#tag);
+      try {
+        const specs = [...(await readProtocolData(this.#client, leftovers, signal)).values()];
+        const entries = specs.map((spec) => [instancePath(spec.service, spec.id), spec] as const);
+        return new Map([...entries, ...this.#copies.specs()]);
+      } catch (error) {
+        if (!signal.aborted && !(isRollcallError(error) && isTransient(error))) throw error;
+        await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+      }
+    }
+    return new Map();
   }
 }
 
@@ -378,7 +391,7 @@ async function checkRunningMirror(
 }
 
 /** Instance specs by catalog path. */
-type Specs = ReadonlyMap<string, InstanceSpec>;
+type Specs = ReadonlyMap<string, SourceInstance>;
 
 interface MissingInstance {
   /** When the instance is removed if it has not reappeared. */
@@ -401,7 +414,7 @@ interface UpdateContext {
  * update, the existing copies are the desired state.
  */
 export class DesiredInstances {
-  #specs: Map<string, InstanceSpec>;
+  #specs: Map<string, SourceInstance>;
   /** Instances that the source no longer lists but that are still within their grace period. */
   readonly #missing = new Map<string, MissingInstance>();
 
@@ -461,7 +474,7 @@ const LOST_RACE_CODES: ReadonlySet<string> = new Set(['NO_NODE', 'REPLACED']);
 
 interface RegisteredCopy {
   readonly registration: Registration;
-  spec: InstanceSpec;
+  spec: SourceInstance;
 }
 
 interface ApplyResult {
@@ -495,7 +508,7 @@ class CopyRegistrations {
    * Returns the last submitted spec of each copy, dropping copies that failed or that another
    * mirror took over.
    */
-  specs(): ReadonlyMap<string, InstanceSpec> {
+  specs(): ReadonlyMap<string, SourceInstance> {
     for (const [path, { registration }] of this.#copies)
       if (registration.state === 'REPLACED' || registration.state === 'FAILED')
         this.#copies.delete(path);
@@ -514,28 +527,52 @@ class CopyRegistrations {
       items: Iterable<T>,
       operation: (item: T) => Promise<void>,
     ): Promise<void> => forEachInBatches(items, MIRROR_CONCURRENT_WRITES_MAX, operation);
-    await runBatched(claims, ([path, claim]) => this.#claim(path, claim, result));
+    await runBatched(claims, ([path, claim]) => this.#claim(path, claim, result, 'joined'));
     await runBatched(changes, ([path, spec]) => this.#change(path, spec, result));
     await runBatched(leaves, (path) => this.#leave(path, result));
     await runBatched(removals, (instance) => this.#remove(instance, result));
     return result;
   }
 
-  async #claim(path: string, { spec, takeover }: PlannedClaim, result: ApplyResult): Promise<void> {
+  async #claim(
+    path: string,
+    { spec, takeover }: PlannedClaim,
+    result: ApplyResult,
+    counter: 'joined' | 'changed',
+  ): Promise<void> {
     if ((this.#retryAtMs.get(path) ?? 0) > performance.now()) return;
-    const { service, id } = spec;
-    const options = { id, takeover, sessionTimeoutMs: MIRROR_SESSION_MS, graceMs: 0 };
+    const { service, id, protocolData } = spec;
+    const checks = spec.checks?.map(({ id, kind, status, output }) => ({
+      id,
+      kind,
+      status,
+      output,
+    }));
+    const options = {
+      id,
+      takeover,
+      checks,
+      protocolData,
+      sessionTimeoutMs: MIRROR_SESSION_MS,
+      graceMs: 0,
+    };
     await this.#attempt(path, result, async () => {
       const registration = await this.#client.register(service, toInstanceFields(spec), options);
       this.#copies.set(path, { registration, spec });
-      result.joined++;
+      result[counter]++;
     });
   }
 
-  async #change(path: string, spec: InstanceSpec, result: ApplyResult): Promise<void> {
+  async #change(path: string, spec: SourceInstance, result: ApplyResult): Promise<void> {
     const copy = this.#copies.get(path)!;
+    const isUpdate = serializeExtension(copy.spec) === serializeExtension(spec);
     copy.spec = spec;
     if (copy.registration.signal.aborted) return;
+    if (!isUpdate) {
+      // The old registration ends when it is replaced. If this fails, a later pass takes it over.
+      this.#copies.delete(path);
+      return this.#claim(path, { spec, takeover: true }, result, 'changed');
+    }
     await this.#attempt(path, result, async () => {
       await copy.registration.set(toInstanceFields(spec));
       result.changed++;

@@ -3,15 +3,24 @@
  * implementations. It hides all differences between registries.
  */
 
-import type { WatchEvent } from '../../../client/index.js';
-import { decodeInstance, SERVICES_ROOT } from '../../../codec/instance.js';
+import type { Client, WatchEvent } from '../../../client/index.js';
+import { decodeInstance, instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
+import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../model/client-limits.js';
+import type { CheckReport } from '../../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../../model/instance.js';
+import type { ProtocolData } from '../../../model/instance-extension.js';
 import type { TreeNode } from '../../../model/node.js';
 import { parentPath } from '../../../model/path.js';
 
+/** An instance to copy. Its `state` already reflects its checks, which only explain it. */
+export interface SourceInstance extends InstanceSpec {
+  readonly checks?: readonly CheckReport[];
+  readonly protocolData?: ProtocolData | undefined;
+}
+
 /** All instances of the registry. */
 export interface SourceList {
-  readonly instances: readonly InstanceSpec[];
+  readonly instances: readonly SourceInstance[];
   /** One message per entry that could not be read, with its location and the reason. */
   readonly unusable: readonly string[];
 }
@@ -50,6 +59,26 @@ export async function forEachInBatches<T>(
   const list = [...items];
   for (let offset = 0; offset < list.length; offset += batchSize)
     await Promise.all(list.slice(offset, offset + batchSize).map(action));
+}
+
+/** The instances of a `CatalogReplica` whose node has an extension. No other has protocol data. */
+const instancesWithExtension = new WeakSet<Instance>();
+
+/** Returns instances of a `CatalogReplica` with their protocol data, which a watch does not deliver. */
+export async function readProtocolData(
+  client: Client,
+  instances: Iterable<Instance>,
+  signal: AbortSignal,
+): Promise<Map<Instance, SourceInstance>> {
+  const results = new Map<Instance, SourceInstance>();
+  await forEachInBatches(instances, MIRROR_CONCURRENT_WRITES_MAX, async (instance) => {
+    const path = instancePath(instance.service, instance.id);
+    const protocolData = instancesWithExtension.has(instance)
+      ? await client.getProtocolData(path, { signal })
+      : undefined;
+    results.set(instance, { ...instance, protocolData });
+  });
+  return results;
 }
 
 export function decodeBodyStream({ body }: Response): AsyncIterable<string> {
@@ -98,5 +127,6 @@ export class CatalogReplica {
     const instance = decodeInstance(node);
     if (instance === undefined) this.instances.delete(node.path);
     else this.instances.set(node.path, instance);
+    if (instance && node.extension) instancesWithExtension.add(instance);
   }
 }

@@ -3,7 +3,6 @@
  * keeps its targets on any error and drops them on an empty list. It rejects the whole response if
  * one label value is not a string or one field is unknown.
  */
-import { withoutReservedTags } from '../../../catalog/reserved-tags.js';
 import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
 import { parseSplit } from '../../../catalog/traffic-split.js';
 import type { Time } from '../../../lib/environment.js';
@@ -113,9 +112,7 @@ function buildLabels(
     ...Object.entries(fields),
     ['effective_weight', effectiveWeight] as const,
     ['suspect', instance.suspect === true] as const,
-    ...Object.entries(withoutReservedTags(tags)).map(
-      ([name, value]) => [`tag_${name}`, value] as const,
-    ),
+    ...Object.entries(tags).map(([name, value]) => [`tag_${name}`, value] as const),
     ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
   ];
   return Object.fromEntries(

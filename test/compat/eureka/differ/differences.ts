@@ -144,10 +144,9 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Reserved metadata',
     eureka: 'Any key is accepted.',
-    rollcall:
-      'The keys `consul` and `eureka`, and keys that start with `@` except `@class`, are rejected with 400.',
+    rollcall: 'Keys that start with `@`, except `@class`, are rejected with 400.',
     example: {
-      requests: [register({ metadata: { consul: 'a' } })],
+      requests: [register({ metadata: { '@a': 'b' } })],
       field: 'statusCode',
       values: [204, 400],
     },

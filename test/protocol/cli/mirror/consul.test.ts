@@ -30,9 +30,12 @@ test('a mirrored Consul instance keeps its tags, weight and zone, and is DOWN if
   const serviceFields = {
     Tags: ['version=2', 'canary'],
     Meta: { zone: 'a' },
-    Weights: { Passing: 3 },
+    Weights: { Passing: 3, Warning: 1 },
   };
-  const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
+  const Checks = [
+    { CheckID: 'a', Status: 'passing' },
+    { CheckID: 'b', Status: 'critical' },
+  ];
   const instance = fromConsulEntry({
     Node: NODE,
     Service: { ...SERVICE, ...serviceFields },
@@ -44,6 +47,22 @@ test('a mirrored Consul instance keeps its tags, weight and zone, and is DOWN if
     zone: 'a',
     tags: { version: '2', canary: '', zone: 'a' },
   });
+});
+
+test('of more checks than an instance may have, the worst valid ones are mirrored with bounded output', () => {
+  const passing = Array.from({ length: 20 }, (_, i) => ({ CheckID: `c${i}`, Status: 'passing' }));
+  const Checks = [
+    ...passing,
+    { CheckID: 'x'.repeat(600), Status: 'critical' },
+    { CheckID: 'disk', Status: 'warning', Type: 'script', Output: 'x'.repeat(9_000) },
+    { CheckID: '_node_maintenance', Status: 'critical', Notes: 'upgrade' },
+  ];
+  const { checks = [] } = fromConsulEntry({ Node: NODE, Service: SERVICE, Checks });
+  expect(checks).toHaveLength(16);
+  expect(checks.slice(0, 2)).toEqual([
+    { id: '_node_maintenance', kind: 'custom', status: 'critical', output: 'upgrade' },
+    { id: 'disk', kind: 'custom', status: 'warning', output: expect.stringMatching(/^.{4096}$/) },
+  ]);
 });
 
 test('the Consul mirror aborts a response whose body never ends', async () => {
@@ -60,6 +79,6 @@ test('the Consul mirror aborts a response whose body never ends', async () => {
 });
 
 test('a timed-out instance that Rollcall\'s Consul API reports as passing with the note "suspect" is mirrored as DOWN', () => {
-  const Checks = [{ Status: 'passing', Notes: 'suspect' }];
+  const Checks = [{ CheckID: 'a', Status: 'passing', Notes: 'suspect' }];
   expect(fromConsulEntry({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
 });
