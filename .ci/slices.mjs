@@ -50,6 +50,7 @@ export const SLICES = {
   'e2e/ui': { debian: ['nginx-light'] },
   'compat/consul': { debian: ['golang-go'] },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
+  'compat/frameworks': { debian: JAVA },
   'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
   'compat/languages': {
     debian: ['zsh', 'fish', 'protobuf-compiler', ...PYTHON_GRPC, ...GO_GRPC, ...JAVA, ...JAVA_GRPC],
