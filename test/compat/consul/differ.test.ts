@@ -6,21 +6,47 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  onTestFinished,
+  type TestContext,
+  test,
+} from 'vitest';
+import type { Random } from '../../../src/lib/environment.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { installConsul, startConsul } from '../../support/consul/server.js';
-import { printProgress, recordMeasurement, seed } from '../../support/drill.js';
+import { printProgress, recordMeasurement, seed, until } from '../../support/drill.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { KvClient } from '../../support/protocols/consul/kv.js';
 import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { CATALOG_DIFFERENCES, OWN_SERVICE } from './differ/catalog-differences.js';
+import { CatalogWorkload } from './differ/catalog-workload.js';
 import { Differ } from './differ/differ.js';
-import { DIFFERENCES, formatDifferences } from './differ/differences.js';
+import { formatDifferences } from './differ/difference.js';
+import { KV_DIFFERENCES } from './differ/kv-differences.js';
 import { KvWorkload } from './differ/kv-workload.js';
 import type { WorkloadFactory } from './differ/request.js';
 import { Server } from './differ/server.js';
 
-const WORKLOADS: Record<string, WorkloadFactory> = { KV: (random) => new KvWorkload(random) };
+const APIS = [
+  {
+    name: 'KV',
+    file: 'kv-differences.ts',
+    createWorkload: (random: Random) => new KvWorkload(random),
+    differences: KV_DIFFERENCES,
+  },
+  {
+    name: 'catalog',
+    file: 'catalog-differences.ts',
+    createWorkload: (random: Random) => new CatalogWorkload(random),
+    differences: CATALOG_DIFFERENCES,
+  },
+];
 
 const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 2_000);
 const SEQUENCE_LENGTH = 100;
@@ -29,8 +55,11 @@ const TEST_MS = 120_000;
 /** Time budget per request. It is generous because other work may stall the machine. */
 const MS_PER_REQUEST = 100;
 const DOCUMENT = resolve('docs/compatibility/consul.md');
-/** The table that follows the marker comment. */
-const GENERATED_TABLE = /(?<=differ\/differences\.ts.* -->\n\n)(\|.*\n)+/;
+/**
+ * Rollcall names a node after its address. Consul's agent writes to the catalog before it responds,
+ * except that it delays a check's new output by a random time unless that interval is 0.
+ */
+const CONSUL_FLAGS = ['-node=127.0.0.1', '-hcl=check_update_interval="0s"'];
 
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-consul-differ-'));
 let command: CommandOrReason;
@@ -39,56 +68,87 @@ beforeAll(async () => {
 }, SETUP_TIMEOUT_MS);
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-async function startDiffer(context: TestContext): Promise<Differ> {
+async function startConsulServer(context: TestContext): Promise<Server> {
   skipIfMissing(context, typeof command === 'string' ? command : undefined);
-  const consul = await startConsul(command as readonly string[], dir);
+  const { address } = await startConsul(command as readonly string[], dir, CONSUL_FLAGS);
+  const client = new KvClient(address);
+  // The agent's first synchronization adds the node's metadata.
+  await until(
+    async () => (await client.send('GET', '/v1/catalog/nodes')).body[0]?.TaggedAddresses != null,
+    "Consul's agent has registered its node",
+  );
+  // For a missing key, Consul reports the index of the last change to any key.
+  return new Server('Consul', address, async () => (await client.get('never-written')).index);
+}
+
+async function startRollcallServer(): Promise<Server> {
   const rollcall = await ConsulHarness.start({ time: systemTime });
   onTestFinished(() => rollcall.stop());
   const { service } = rollcall.harness.member;
-  return new Differ(
-    // For a missing key, Consul reports the index of the last change to any key.
-    new Server(
-      'Consul',
-      consul.address,
-      async (client) => (await client.get('never-written')).index,
-    ),
-    new Server('Rollcall', new URL(rollcall.base).host, () => service.status().self.appliedIndex),
-  );
+  const { host } = new URL(rollcall.base);
+  return new Server('Rollcall', host, () => service.status().self.appliedIndex);
 }
 
-test.for(Object.entries(WORKLOADS))(
-  'random %s requests get the same responses as from Consul',
-  { timeout: TEST_MS + REQUESTS * MS_PER_REQUEST },
-  async ([, createWorkload], context) => {
-    const differ = await startDiffer(context);
-    const random = createSeededRandom(seed);
-    while (differ.requests < REQUESTS) {
-      const report = await differ.runSequence(createWorkload(random), SEQUENCE_LENGTH);
-      if (report !== undefined) expect.fail(`seed ${seed}\n${report}`);
-      printProgress(`${differ.requests} requests, no unexplained difference`);
-    }
-    recordMeasurement('requests', differ.requests);
-    for (const [name, count] of [...differ.counts].sort()) recordMeasurement(name, count);
-  },
-);
+async function runWorkload(differ: Differ, create: WorkloadFactory, count: number): Promise<void> {
+  const random = createSeededRandom(seed);
+  while (differ.requests < count) {
+    const report = await differ.runSequence(create(random), SEQUENCE_LENGTH);
+    if (report !== undefined) expect.fail(`seed ${seed}\n${report}`);
+    printProgress(`${differ.requests} requests, no unexplained difference`);
+  }
+}
 
-test(
-  'every documented difference from Consul still exists',
-  async (context) => {
-    const differ = await startDiffer(context);
-    for (const { topic, example, covers = () => true } of DIFFERENCES) {
-      await differ.reset([{ method: 'DELETE', path: '/v1/kv/?recurse' }]);
-      for (const request of example.slice(0, -1)) await differ.compare(request);
-      const { mismatches } = await differ.compare(example.at(-1)!);
-      expect.soft(mismatches.some(covers), topic).toBe(true);
-    }
-  },
-  TEST_MS,
-);
+describe.for(APIS)('$name API', ({ createWorkload, differences }) => {
+  async function startDiffer(context: TestContext): Promise<Differ> {
+    return new Differ(await startConsulServer(context), await startRollcallServer(), differences);
+  }
 
-test('the compatibility document has the table of differences (-u updates it)', async () => {
-  const text = readFileSync(DOCUMENT, 'utf8');
-  expect(text).toMatch(GENERATED_TABLE);
-  const updated = text.replace(GENERATED_TABLE, () => `${formatDifferences()}\n`);
-  await expect(updated).toMatchFileSnapshot(DOCUMENT);
+  test(
+    'random requests get the same responses as from Consul',
+    async (context) => {
+      const differ = await startDiffer(context);
+      const startedMs = performance.now();
+      await runWorkload(differ, createWorkload, REQUESTS);
+      recordMeasurement('requests', differ.requests);
+      recordMeasurement('seconds', Math.round((performance.now() - startedMs) / 1_000));
+      for (const [name, count] of [...differ.counts].sort()) recordMeasurement(name, count);
+    },
+    TEST_MS + REQUESTS * MS_PER_REQUEST,
+  );
+
+  test(
+    'two Consul servers give the same responses, so the comparison is deterministic',
+    async (context) => {
+      const servers = [await startConsulServer(context), await startConsulServer(context)] as const;
+      // The service `consul` has each server's own port.
+      await runWorkload(new Differ(...servers, [OWN_SERVICE]), createWorkload, REQUESTS / 4);
+    },
+    TEST_MS + REQUESTS * MS_PER_REQUEST,
+  );
+
+  test(
+    'every documented difference from Consul still exists',
+    async (context) => {
+      const differ = await startDiffer(context);
+      const { reset } = createWorkload(createSeededRandom(seed));
+      for (const { topic, example, covers = () => true } of differences) {
+        await differ.reset(reset);
+        for (const request of example.slice(0, -1)) await differ.compare(request);
+        const { mismatches } = await differ.compare(example.at(-1)!);
+        expect.soft(mismatches.some(covers), topic).toBe(true);
+      }
+    },
+    TEST_MS,
+  );
+});
+
+test('the compatibility document has the tables of differences (-u updates them)', async () => {
+  let text = readFileSync(DOCUMENT, 'utf8');
+  for (const { file, differences } of APIS) {
+    // A table follows the comment that names its source file.
+    const table = new RegExp(`(?<=differ/${file}.* -->\\n\\n)(\\|.*\\n)+`);
+    expect(text).toMatch(table);
+    text = text.replace(table, () => `${formatDifferences(differences)}\n`);
+  }
+  await expect(text).toMatchFileSnapshot(DOCUMENT);
 });

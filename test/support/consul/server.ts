@@ -10,10 +10,14 @@ export function installConsul(dir: string): Promise<CommandOrReason> {
 }
 
 /** Starts a development agent that runs until the end of the current test. */
-export async function startConsul(command: readonly string[], dir: string) {
+export async function startConsul(
+  command: readonly string[],
+  dir: string,
+  flags: readonly string[] = ['-node=c1'],
+) {
   const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
   const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
-  const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
+  const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', ...flags];
   const args = ['agent', '-dev', '-log-level=warn', `-http-port=${http}`, ...ports, ...extraFlags];
   const program = new Program([...command, ...args], dir);
   onTestFinished(() => program.kill());

@@ -1,6 +1,5 @@
 /** Sends the same requests to Consul and to Rollcall, and compares the responses field by field. */
-import { expect } from 'vitest';
-import { DIFFERENCES, type Mismatch } from './differences.js';
+import type { Difference, Mismatch } from './difference.js';
 import type { Request, Response, Workload } from './request.js';
 import type { Server } from './server.js';
 
@@ -10,17 +9,19 @@ export class Differ {
   readonly counts = new Map<string, number>();
   readonly #consul: Server;
   readonly #rollcall: Server;
+  readonly #differences: readonly Difference[];
   #history: Request[] = [];
 
-  constructor(consul: Server, rollcall: Server) {
+  constructor(consul: Server, rollcall: Server, differences: readonly Difference[]) {
     this.#consul = consul;
     this.#rollcall = rollcall;
+    this.#differences = differences;
   }
 
   /** Sends requests that empty both servers, and starts a new history. */
   async reset(requests: readonly Request[]): Promise<void> {
+    for (const request of requests) await this.compare(request);
     this.#history = [];
-    for (const request of requests) expect((await this.compare(request)).mismatches).toEqual([]);
   }
 
   /** Returns Consul's response, and all fields in which Rollcall's differs. */
@@ -32,9 +33,14 @@ export class Differ {
     this.requests++;
     this.#history.push(request);
     this.#count(`${request.method} ${expected.status}`);
-    const mismatches = [...compareFields('', expected, found)].map((field) => {
-      return { ...field, request, consulResponse: expected, history: this.#history };
-    });
+    const mismatches = [...compareFields([], expected, found)].map((difference) => ({
+      ...difference,
+      field: difference.segments.join('.'),
+      request,
+      consulResponse: expected,
+      rollcallResponse: found,
+      history: this.#history,
+    }));
     return { expected, mismatches };
   }
 
@@ -45,7 +51,7 @@ export class Differ {
       const request = workload.next();
       const { expected, mismatches } = await this.compare(request);
       for (const mismatch of mismatches) {
-        const known = DIFFERENCES.find(({ covers }) => covers?.(mismatch));
+        const known = this.#differences.find(({ covers }) => covers?.(mismatch));
         if (known === undefined) return formatMismatch(mismatch, this.requests);
         this.#count(known.topic);
       }
@@ -73,14 +79,14 @@ function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 function* compareFields(
-  field: string,
+  segments: readonly string[],
   expected: unknown,
   found: unknown,
-): Generator<Pick<Mismatch, 'field' | 'expected' | 'found'>> {
+): Generator<Pick<Mismatch, 'segments' | 'expected' | 'found'>> {
   if (!isObject(expected) || !isObject(found) || Array.isArray(expected) !== Array.isArray(found)) {
-    if (expected !== found) yield { field, expected, found };
+    if (expected !== found) yield { segments, expected, found };
     return;
   }
   for (const name of new Set([...Object.keys(expected), ...Object.keys(found)]))
-    yield* compareFields(field === '' ? name : `${field}.${name}`, expected[name], found[name]);
+    yield* compareFields([...segments, name], expected[name], found[name]);
 }

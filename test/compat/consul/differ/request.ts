@@ -36,3 +36,12 @@ export interface Workload {
 }
 
 export type WorkloadFactory = (random: Random) => Workload;
+
+export function get(path: string): Request {
+  return { method: 'GET', path };
+}
+
+/** Returns a PUT request, with `body` as JSON. */
+export function put(path: string, body?: object): Request {
+  return { method: 'PUT', path, body: body === undefined ? '' : JSON.stringify(body) };
+}

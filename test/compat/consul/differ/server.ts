@@ -1,8 +1,10 @@
 /** One of the two servers under comparison. It translates between its own indexes and steps. */
 import { countBefore } from '../../../../src/lib/collections/binary-search.js';
 import { KvClient } from '../../../support/protocols/consul/kv.js';
+import { CatalogNormalizer } from './catalog-response.js';
 import { INDEX_PLACEHOLDER, type Request, type Response } from './request.js';
 
+const KV_PATH = /^\/v1\/(kv|txn)/;
 const INDEX_FIELDS = ['CreateIndex', 'ModifyIndex'];
 /** Headers that describe only the transfer. */
 const IGNORED_HEADERS = [
@@ -17,6 +19,7 @@ const IGNORED_HEADERS = [
 export class Server {
   readonly #name: string;
   readonly #client: KvClient;
+  readonly #catalog = new CatalogNormalizer();
   readonly #readLastIndex: (client: KvClient) => number | Promise<number>;
   /** The server's last index after each step. */
   readonly #lastIndexes: number[] = [];
@@ -40,11 +43,18 @@ export class Server {
       .catch((cause) => {
         throw new Error(`${this.#name} did not respond to ${method} ${path} ${body}`, { cause });
       });
-    const unchanged = method === 'GET' ? this.#lastIndexes.at(-1) : undefined;
+    const isKv = KV_PATH.test(path);
+    const unchanged = method === 'GET' || !isKv ? this.#lastIndexes.at(-1) : undefined;
     this.#lastIndexes.push(unchanged ?? (await this.#readLastIndex(this.#client)));
     const headers: Record<string, string | number> = {};
     for (const [name, value] of Object.entries(response.headers))
       if (!IGNORED_HEADERS.includes(name)) headers[name] = String(value);
+    if (!isKv)
+      return this.#catalog.normalize(path, {
+        status: response.status,
+        headers,
+        body: response.body,
+      });
     if ('x-consul-index' in headers) headers['x-consul-index'] = this.#toStep(response.index);
     const isJson = headers['content-type'] === 'application/json';
     const text = response.bytes.toString(isJson ? 'utf8' : 'latin1');

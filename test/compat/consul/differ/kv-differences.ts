@@ -1,30 +1,6 @@
-/**
- * All known differences between Consul and Rollcall in the APIs that the differential test covers.
- * The table in docs/compatibility/consul.md is generated from this list.
- */
-import type { Request, Response } from './request.js';
-
-/** A field in which the responses differ. Indexes are steps (see `Response`). */
-export interface Mismatch {
-  /** The path of the field, such as "body.0.Key". */
-  readonly field: string;
-  readonly expected: unknown;
-  readonly found: unknown;
-  readonly request: Request;
-  readonly consulResponse: Response;
-  /** The requests since the servers were reset, including this one. */
-  readonly history: readonly Request[];
-}
-
-interface Difference {
-  readonly topic: string;
-  readonly consul: string;
-  readonly rollcall: string;
-  /** Requests to empty servers, of which the last one shows the difference. */
-  readonly example: readonly Request[];
-  /** Recognizes the difference as narrowly as possible. Omitted if no workload causes it. */
-  readonly covers?: (mismatch: Mismatch) => boolean;
-}
+/** All known differences between Consul and Rollcall in `/v1/kv` and `/v1/txn`. */
+import type { Difference, Mismatch } from './difference.js';
+import type { Request } from './request.js';
 
 const INDEX_HEADER = 'headers.x-consul-index';
 
@@ -110,7 +86,7 @@ function isWriteResult(mismatch: Mismatch): boolean {
   return Value === null && listWrittenKeys(mismatch.request).includes(Key);
 }
 
-export const DIFFERENCES: readonly Difference[] = [
+export const KV_DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Sessions',
     consul:
@@ -216,10 +192,3 @@ export const DIFFERENCES: readonly Difference[] = [
     covers: (mismatch) => isEarlier(mismatch) && isOfTransientKey(mismatch),
   },
 ];
-
-export function formatDifferences(): string {
-  const rows = DIFFERENCES.map(
-    ({ topic, consul, rollcall }) => `| ${topic} | ${consul} | ${rollcall} |`,
-  );
-  return ['| Topic | Consul | Rollcall |', '|---|---|---|', ...rows].join('\n');
-}
