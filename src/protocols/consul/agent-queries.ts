@@ -95,9 +95,13 @@ function healthResponse(
   const health = aggregateStatus(instances);
   const status = instances.length === 0 ? 404 : HTTP_STATUS_BY_HEALTH[health];
   const isText = query.get('format') === 'text' || headers.accept?.startsWith('text/plain');
-  if (!isText) return { ...jsonResponse(json), status };
   const body = instances.length === 0 ? notFoundText : health;
-  return { status, headers: { 'content-type': 'text/plain' }, body };
+  const response = isText
+    ? { headers: { 'content-type': 'text/plain' }, body }
+    : jsonResponse(json);
+  // A header cannot hold every ID, so the reason for 404 is in the body only.
+  const reason = instances.length > 0 && { 'x-consul-reason': health };
+  return { ...response, status, headers: { ...response.headers, ...reason } };
 }
 
 const getHealthById: Handler = async (request, agent) => {

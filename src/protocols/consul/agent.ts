@@ -170,8 +170,11 @@ export class Agent {
       { spec, protocolData, checks: allChecks, replaceChecks, takeover: true },
       this.#caller,
     );
-    const maintenance = moved?.maintenance?.find(({ scope }) => scope === 'instance');
-    if (maintenance) await this.#instances.setMaintenance(spec, maintenance.reason, this.#caller);
+    const maintenance = previous?.maintenance?.find(({ scope }) => scope === 'instance');
+    // In Consul, maintenance mode is one of the service's checks, so replacing them ends it.
+    const reason = replaceChecks ? undefined : maintenance?.reason;
+    if (maintenance && (moved || replaceChecks))
+      await this.#instances.setMaintenance(spec, reason, this.#caller);
     for (const instance of exclude(replaced, [spec])) await this.deregister(instance);
     for (const remove of removals) await remove();
   }

@@ -25,6 +25,8 @@ export interface ConsulCheck {
   readonly ServiceName: string;
   readonly ServiceTags: readonly string[];
   readonly Type: string;
+  /** Always empty, because a probe's definition may hold secrets. */
+  readonly Definition: object;
   readonly CreateIndex: number;
   readonly ModifyIndex: number;
 }
@@ -87,6 +89,7 @@ function createCheck(instance: Instance): ConsulCheck {
     ServiceName: instance.service,
     ServiceTags: toConsulTags(instance),
     Type: 'ttl',
+    Definition: {},
     CreateIndex: instance.createRevision,
     ModifyIndex: instance.revision,
   };
@@ -110,7 +113,7 @@ function describeMaintenance(subject: 'node' | 'service', reason: string) {
   const Notes =
     reason ||
     `Maintenance mode is enabled for this ${subject}, but no reason was provided. This is a default message.`;
-  return { Status: 'critical', Notes, Output: '', Type: 'maintenance' } as const;
+  return { Status: 'critical', Notes, Output: '', Type: 'maintenance', Definition: {} } as const;
 }
 
 /** Returns the check of a node in maintenance mode, which needs no instance. */

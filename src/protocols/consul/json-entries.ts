@@ -103,7 +103,8 @@ function toConsulWeights(instance: ListedInstance) {
     data === undefined || instance.showsEffectiveWeight
       ? { Passing: instance.weight, Warning: instance.weight }
       : (data.weights ?? { Passing: 1, Warning: 1 });
-  return { Passing: toValidWeight(Passing), Warning: toValidWeight(Warning) };
+  const isWrittenZero = Warning === 0 && data !== undefined && !instance.showsEffectiveWeight;
+  return { Passing: toValidWeight(Passing), Warning: isWrittenZero ? 0 : toValidWeight(Warning) };
 }
 
 export function toConsulService(instance: ListedInstance) {

@@ -139,6 +139,26 @@ test('replace-existing-checks removes the checks that the registration does not 
   expect(await getCheckIds('replaced')).toEqual(['new']);
 });
 
+test.each(['same', 'renamed'])(
+  'replace-existing-checks ends the maintenance mode of a service with the %s name',
+  async (kind) => {
+    const ID = `resumed-${kind}`;
+    await register({ ID, Name: 'resumed-same', Port: 1 });
+    await put(`service/maintenance/${ID}?enable=true`);
+    await put('service/register?replace-existing-checks', { ID, Name: ID, Port: 1 });
+    expect(await get(`agent/health/service/id/${ID}`)).toMatchObject({
+      AggregatedStatus: 'passing',
+    });
+  },
+);
+
+test('a Warning weight of 0 reads back as written, and a check has an empty Definition', async () => {
+  const Weights = { Passing: 2, Warning: 0 };
+  await register({ Name: 'zero', Port: 1, Weights, Check: { TTL } });
+  const [{ Service, Checks }] = await get('health/service/zero');
+  expect([Service.Weights, Checks[0].Definition]).toEqual([Weights, {}]);
+});
+
 test('check/register of an existing check keeps its status, as go-zero needs, and check/deregister removes it', async () => {
   await register({ Name: 'zero', Port: 1, Checks: [{ CheckID: 'z', TTL, Status: 'passing' }] });
   await put('check/register', { ID: 'z', Name: 'renamed', ServiceID: 'zero', TTL });
@@ -223,7 +243,9 @@ test.each(['id', 'name'])(
         status,
         body: by === 'id' ? entry : [entry],
       });
-      expect(await consul.request(`${path}?format=text`)).toMatchObject({ status, body: health });
+      const response = await consul.request(`${path}?format=text`);
+      expect(response).toMatchObject({ status, body: health });
+      expect(response.headers.get('x-consul-reason')).toBe(health);
     }
   },
 );
