@@ -82,7 +82,8 @@ async function startConsulServer(context: TestContext): Promise<Server> {
 }
 
 async function startRollcallServer(): Promise<Server> {
-  const rollcall = await ConsulHarness.start({ time: systemTime });
+  const settings = { 'trusted-proxies': '127.0.0.1' };
+  const rollcall = await ConsulHarness.start({ time: systemTime, settings });
   onTestFinished(() => rollcall.stop());
   const { service } = rollcall.harness.member;
   const { host } = new URL(rollcall.base);

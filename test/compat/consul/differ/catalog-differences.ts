@@ -1,11 +1,383 @@
-import type { Difference } from './difference.js';
-import { get } from './request.js';
+/** All known differences between Consul and Rollcall in `/v1/agent`, `/v1/catalog` and `/v1/health`. */
+import { isIP } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
+import {
+  AGENT_NODE,
+  listHeartbeats,
+  listRegistrations,
+  listServices,
+  type Registration,
+} from './catalog-history.js';
+import { STALE_VERSION, VALID_VERSION } from './catalog-response.js';
+import { EXTERNAL_NODES } from './catalog-workload.js';
+import type { Difference, Mismatch } from './difference.js';
+import { get, put, type Response } from './request.js';
+
+const register = (fields: object = {}) =>
+  put('/v1/agent/service/register', { ID: 'a', Name: 'web', Port: 80, ...fields });
+const registerExternal = (fields: object = {}) =>
+  put('/v1/catalog/register', {
+    Node: 'ext-1',
+    Address: '10.1.0.1',
+    Service: { ID: 'a', Service: 'web', Port: 80 },
+    ...fields,
+  });
+const TTL_CHECK = { Check: { TTL: '5m' } };
+const GET_HEALTH = get('/v1/health/service/web');
+
+/** A check, a service, a node, or an entry that contains them. */
+type Entry = Readonly<Record<string, unknown>>;
+
+function isEntry(value: unknown): value is Entry {
+  return typeof value === 'object' && value !== null;
+}
+
+/** Returns the objects of a response that contain the field or are the field, innermost first. */
+function listAncestors(response: Response, { segments }: Mismatch): Entry[] {
+  const ancestors: Entry[] = [];
+  let value: unknown = response;
+  for (const name of segments) {
+    value = isEntry(value) ? value[name] : undefined;
+    if (isEntry(value)) ancestors.unshift(value);
+  }
+  return ancestors;
+}
+
+function listEntries(mismatch: Mismatch): Entry[] {
+  const { consulResponse, rollcallResponse } = mismatch;
+  return [...listAncestors(consulResponse, mismatch), ...listAncestors(rollcallResponse, mismatch)];
+}
+
+const findCheck = (mismatch: Mismatch) => listEntries(mismatch).find((entry) => 'CheckID' in entry);
+const getPath = ({ request }: Mismatch) => request.path.split('?')[0]!;
+const getFilter = ({ request }: Mismatch) =>
+  new URLSearchParams(request.path.split('?')[1]).get('filter') ?? '';
+const isAgentQuery = (mismatch: Mismatch) => getPath(mismatch).startsWith('/v1/agent/');
+
+/** Returns the node of the entry to which the field belongs, by Consul's name for it. */
+function findNode(mismatch: Mismatch): string {
+  const words = [
+    ...mismatch.segments.flatMap((it) => it.split(' ')),
+    ...getPath(mismatch).split('/'),
+  ];
+  return words.find((word) => word in EXTERNAL_NODES) ?? AGENT_NODE;
+}
+
+function toServiceId({ ServiceID, Service, ID }: Entry): unknown {
+  if (isEntry(Service)) return Service.ID;
+  return ServiceID ?? (Service === undefined ? undefined : ID);
+}
+
+/** Returns the registrations, oldest first, of the service to which the field belongs. */
+function findRegistrations(mismatch: Mismatch): readonly Registration[] {
+  const id = listEntries(mismatch).map(toServiceId).find(Boolean);
+  return listRegistrations(mismatch.history, findNode(mismatch), String(id));
+}
+
+const findService = (mismatch: Mismatch) => findRegistrations(mismatch).at(-1);
+
+/** Returns the name that Rollcall gives to the node of a service. */
+function toRollcallNode({ node, address }: Registration): string {
+  return node === AGENT_NODE && isIP(address) !== 0 ? address : node;
+}
+
+function listRollcallNodes({ history }: Mismatch): string[] {
+  return listServices(history).map(toRollcallNode);
+}
+
+/** Returns whether a whole check or service is in one response only. */
+function isEntryOnlyIn(server: 'consul' | 'rollcall', { expected, found }: Mismatch): boolean {
+  const [present, absent] = server === 'consul' ? [expected, found] : [found, expected];
+  return absent === undefined && isEntry(present) && toServiceId(present) !== undefined;
+}
+
+function isOfOwnNode(mismatch: Mismatch): boolean {
+  const { field, expected, found, segments } = mismatch;
+  if (findCheck(mismatch)?.CheckID === '_node_maintenance' && segments[1] !== 'Checks') {
+    const isKnownNode = (node: unknown) => listRollcallNodes(mismatch).includes(String(node));
+    if (field.endsWith('.Node') && isKnownNode(found)) return true;
+    if (field.endsWith('(duplicate)')) return isKnownNode((found as Entry).Node);
+  }
+  if (getPath(mismatch) === '/v1/catalog/nodes' && expected === undefined)
+    return segments.length === 2 && listRollcallNodes(mismatch).includes(segments[1]!);
+  const service = findService(mismatch);
+  const node = service && toRollcallNode(service);
+  if (node === service?.node) return false;
+  if (getPath(mismatch).endsWith(`/node/${AGENT_NODE}`)) return isEntryOnlyIn('consul', mismatch);
+  return /\.(Node|Address|lan|wan)$/.test(field) && expected === AGENT_NODE && found === node;
+}
+
+function isOfEmptyNode(mismatch: Mismatch): boolean {
+  const { field, expected, found } = mismatch;
+  const nodes = listRollcallNodes(mismatch);
+  if (found !== undefined && found !== null) return false;
+  const isEmpty = !nodes.includes(findNode(mismatch));
+  const path = getPath(mismatch);
+  if (path === '/v1/catalog/nodes') return mismatch.segments.length === 2 && isEmpty;
+  if (path.startsWith('/v1/catalog/node/')) return field === 'body' && isEmpty;
+  if (field !== 'body._node_maintenance' || !isEntry(expected) || isAgentQuery(mismatch))
+    return false;
+  const hasAgentService = listServices(mismatch.history).some(({ node }) => node === AGENT_NODE);
+  return path.startsWith('/v1/health/node/') ? isEmpty : !hasAgentService;
+}
+
+function isSyntheticCheck(mismatch: Mismatch): boolean {
+  if (isAgentQuery(mismatch) || !isEntryOnlyIn('rollcall', mismatch)) return false;
+  const { CheckID, ServiceID, Status, Output } = mismatch.found as Entry;
+  const hasNoResult = Status === 'passing' ? Output === '' : Output === 'DOWN';
+  return CheckID === `service:${ServiceID}` && hasNoResult;
+}
+
+/** Returns whether Consul's check has the name or the tags of an earlier registration. */
+function isOutdatedCopy(mismatch: Mismatch): boolean {
+  if (findCheck(mismatch) === undefined) return false;
+  const registrations = findRegistrations(mismatch);
+  const { name, tags } = registrations.at(-1) ?? {};
+  const wasRenamed = registrations.some((earlier) => earlier.name !== name);
+  const wasRetagged = registrations.some((earlier) => !isDeepStrictEqual(earlier.tags, tags));
+  const ownCheck = listAncestors(mismatch.rollcallResponse, mismatch).find((it) => 'CheckID' in it);
+  if (mismatch.field.endsWith('.ServiceName')) return wasRenamed && mismatch.found === name;
+  if (mismatch.segments.includes('ServiceTags'))
+    return wasRetagged && isDeepStrictEqual(ownCheck?.ServiceTags, tags);
+  if (!isEntryOnlyIn('consul', mismatch) && !isEntryOnlyIn('rollcall', mismatch)) return false;
+  const selectsName =
+    getPath(mismatch).startsWith('/v1/health/checks/') || /ServiceName/.test(getFilter(mismatch));
+  return (wasRenamed && selectsName) || (wasRetagged && /ServiceTags/.test(getFilter(mismatch)));
+}
+
+function isEarlierOutput(mismatch: Mismatch): boolean {
+  if (!mismatch.field.endsWith('.Output')) return false;
+  const heartbeats = listHeartbeats(mismatch.history, String(findCheck(mismatch)?.CheckID));
+  const last = heartbeats.pop();
+  if (last === undefined || last.output !== mismatch.expected) return false;
+  const sameStatus = heartbeats.slice(
+    heartbeats.findLastIndex((it) => it.status !== last.status) + 1,
+  );
+  return sameStatus.some(({ output }) => output === mismatch.found);
+}
+
+function isDerivedTaggedAddress(mismatch: Mismatch): boolean {
+  const { field, segments, expected, found } = mismatch;
+  if (found !== undefined || !/TaggedAddresses(\.\w+)?$/.test(field)) return false;
+  const name = segments.at(-1)!;
+  const entries = name.endsWith('TaggedAddresses') ? (expected as Entry) : { [name]: expected };
+  const service = findService(mismatch);
+  const derived = [AGENT_NODE, { Address: service?.address, Port: service?.port }];
+  return Object.entries(entries ?? { '': null }).every(
+    ([key, value]) =>
+      /^[lw]an_ipv[46]$/.test(key) && derived.some((it) => isDeepStrictEqual(it, value)),
+  );
+}
+
+/** The fields that Rollcall omits. None of them is something that a client has written. */
+const OMITTED_FIELDS = [
+  /\.(Service)?(Proxy|Connect)$/,
+  /^body\.(.*\.)?Node\.(Create|Modify)Index$/,
+  /Meta\.consul-network-segment$/,
+  /^headers\.x-consul-effective-consistency$/,
+];
+
+function isOmitted(mismatch: Mismatch): boolean {
+  const { field, found } = mismatch;
+  const isNodeIndex = getPath(mismatch) === '/v1/catalog/nodes' && field.endsWith('Index');
+  const isReason = field === 'headers.x-consul-reason' && mismatch.consulResponse.status === 404;
+  return (
+    found === undefined && (isNodeIndex || isReason || OMITTED_FIELDS.some((it) => it.test(field)))
+  );
+}
+
+/** Returns whether Rollcall fills in a field of a check that Consul's agent leaves at zero. */
+function isZeroInAgent(mismatch: Mismatch): boolean {
+  const { field, segments, expected, found } = mismatch;
+  if (!isAgentQuery(mismatch)) return false;
+  if (field.endsWith('.Datacenter')) return expected === undefined && found === 'dc1';
+  if (findCheck(mismatch) === undefined) return false;
+  if (field.endsWith('Index')) return expected === 0;
+  if (!getPath(mismatch).startsWith('/v1/agent/health/')) return false;
+  if (segments.at(-2) === 'Definition') return [null, false, '', '0s'].includes(expected as string);
+  return field.endsWith('.Type') && expected === '' && /^(ttl|maintenance)$/.test(String(found));
+}
+
+function isExternalNodeDefault(mismatch: Mismatch): boolean {
+  const { field, expected, found } = mismatch;
+  const address = (EXTERNAL_NODES as Entry)[findNode(mismatch)];
+  if (address === undefined) return false;
+  if (field.endsWith('.ID')) return expected === '' && found === '(ID)';
+  if (field.endsWith('.Type')) return expected === '' && found === 'custom';
+  return expected === null && isDeepStrictEqual(found, { lan: address, wan: address });
+}
+
+function isErrorFormat({ field, expected, found, request, consulResponse }: Mismatch): boolean {
+  if (field === 'body') return consulResponse.status >= 400 && found === `${expected}\n`;
+  const isTextById = /\/health\/service\/id\/.*format=text/.test(request.path);
+  return field === 'headers.content-type' && isTextById && consulResponse.status === 404;
+}
 
 export const OWN_SERVICE: Difference = {
   topic: 'The service `consul`',
   consul: 'The servers are listed under this name.',
-  rollcall: 'Members are not listed.',
+  rollcall: 'Members are not listed. Use `status/peers` or `agent/members`.',
   example: [get('/v1/catalog/services')],
   covers: ({ field }) => /^body\.(Services\.)?consul\b/.test(field),
 };
-export const CATALOG_DIFFERENCES: readonly Difference[] = [OWN_SERVICE];
+
+export const CATALOG_DIFFERENCES: readonly Difference[] = [
+  OWN_SERVICE,
+  {
+    topic: '`serfHealth`',
+    consul: 'Each agent has this check, which fails when its machine is unreachable.',
+    rollcall: 'There is no agent. A service needs a check of its own to be found dead.',
+    example: [register(TTL_CHECK), GET_HEALTH],
+    covers: ({ field, found }) => field.endsWith('.serfHealth') && found === undefined,
+  },
+  {
+    topic: 'A service without checks',
+    consul: 'It has none.',
+    rollcall:
+      'Outside `/v1/agent`, it has the check `service:ID`, which [reports routing](#health-status).',
+    example: [register(), GET_HEALTH],
+    covers: isSyntheticCheck,
+  },
+  {
+    topic: "A service's node",
+    consul: 'It is the machine of the agent.',
+    rollcall:
+      "It is [named after the service's IP address](#nodes-and-weights), if there is one. Each such node lists `_node_maintenance`.",
+    example: [register({ Address: '10.0.0.1' }), GET_HEALTH],
+    covers: isOfOwnNode,
+  },
+  {
+    topic: 'A node without services',
+    consul: 'It is listed, with its checks.',
+    rollcall: 'It is not listed, except that `agent/checks` shows its maintenance mode.',
+    example: [get('/v1/catalog/nodes')],
+    covers: isOfEmptyNode,
+  },
+  {
+    topic: 'A service without `Address`',
+    consul: "Its address is empty, and clients use the node's.",
+    rollcall: "It has the node's address.",
+    example: [register(), GET_HEALTH],
+    covers: (mismatch) =>
+      /\.(Service)?Address$/.test(mismatch.field) &&
+      mismatch.expected === '' &&
+      mismatch.found === ((EXTERNAL_NODES as Entry)[findNode(mismatch)] ?? AGENT_NODE),
+  },
+  {
+    topic: 'Tagged addresses',
+    consul:
+      'The agent adds `lan_ipv4` and `wan_ipv4`, or their IPv6 forms, to its node and to each service with an IP address.',
+    rollcall: 'None are added.',
+    example: [register({ Address: '10.0.0.1' }), get('/v1/agent/service/a')],
+    covers: isDerivedTaggedAddress,
+  },
+  {
+    topic: '`Output` of a check',
+    consul: 'The agent shows that of the last heartbeat, and the catalog follows within minutes.',
+    rollcall: 'It is that of the first heartbeat with the current status.',
+    example: [
+      register(TTL_CHECK),
+      put('/v1/agent/check/pass/service:a?note=1'),
+      put('/v1/agent/check/pass/service:a?note=2'),
+      GET_HEALTH,
+    ],
+    covers: isEarlierOutput,
+  },
+  {
+    topic: '`ServiceName` and `ServiceTags` of a check',
+    consul: 'They can stay as they were when the service registers again with others.',
+    rollcall: "They are always the service's.",
+    example: [register(TTL_CHECK), register({ Tags: ['v1'] }), get('/v1/agent/checks')],
+    covers: isOutdatedCopy,
+  },
+  {
+    topic: 'A check ID that moves to another service',
+    consul: 'The check keeps its status and output.',
+    rollcall: 'It starts as a new check.',
+    example: [
+      register({ Check: { CheckID: 'c', TTL: '5m', Status: 'passing' } }),
+      register({ ID: 'web', Check: { CheckID: 'c', TTL: '5m' } }),
+      get('/v1/agent/health/service/id/web?format=text'),
+    ],
+  },
+  {
+    topic: '`X-Consul-Index`',
+    consul: 'It can miss a change, such as a service that registers again under another name.',
+    rollcall: 'It rises with every change.',
+    example: [
+      register(),
+      register({ ID: 'web' }),
+      GET_HEALTH,
+      register({ Name: 'db' }),
+      GET_HEALTH,
+    ],
+    covers: ({ field, expected, found }) =>
+      field === 'headers.x-consul-index' && expected === STALE_VERSION && found === VALID_VERSION,
+  },
+  {
+    topic: 'Defaults of `catalog/register`',
+    consul: 'The node has no `ID` and no `TaggedAddresses`, and a check has no `Type`.',
+    rollcall: 'They are derived from the name and the address, and the type is `custom`.',
+    example: [registerExternal(), GET_HEALTH],
+    covers: isExternalNodeDefault,
+  },
+  {
+    topic: 'A node or a check without a service',
+    consul: 'It can be registered.',
+    rollcall: 'It gets 400.',
+    example: [registerExternal({ Service: undefined })],
+  },
+  {
+    topic: 'A service without a port',
+    consul: 'It is listed.',
+    rollcall: 'It gets 400, because callers could not connect to it.',
+    example: [register({ Port: undefined })],
+  },
+  {
+    topic: '`matches` in a filter',
+    consul: 'It applies a regular expression.',
+    rollcall: 'It gets 400. Use `contains`.',
+    example: [get('/v1/agent/services?filter=ID%20matches%20a')],
+  },
+  {
+    topic: 'Blocking on `agent/service/ID`',
+    consul: '`hash=` waits until the content hash changes.',
+    rollcall: 'It gets 400. Use a blocking query on `health/service`.',
+    example: [register(), get('/v1/agent/service/a?hash=0')],
+  },
+  {
+    topic: 'Omitted fields',
+    consul:
+      'A service has `Proxy` and `Connect`, a node has indexes and `consul-network-segment`, a response has `X-Consul-Effective-Consistency`, and a 404 of `agent/health` has `X-Consul-Reason`.',
+    rollcall: 'They are omitted.',
+    example: [register(), GET_HEALTH],
+    covers: isOmitted,
+  },
+  {
+    topic: 'Additional fields in `/v1/agent`',
+    consul:
+      "A service has no `Datacenter`, and a check's indexes are 0. In `agent/health`, a check's `Type` and the fields of its `Definition` are empty.",
+    rollcall:
+      '`Datacenter` is set, as in later versions of Consul. Checks have the same fields as in the catalog.',
+    example: [register(TTL_CHECK), get('/v1/agent/checks')],
+    covers: isZeroInAgent,
+  },
+  {
+    topic: 'Empty lists and maps',
+    consul: 'Some are `null`.',
+    rollcall: 'They are `[]` or `{}`.',
+    example: [register(), GET_HEALTH],
+    covers: ({ field, expected, found }) =>
+      /(Meta|Tags|Checks)$/.test(field) &&
+      expected === null &&
+      [[], {}, { '(list)': true }].some((empty) => isDeepStrictEqual(found, empty)),
+  },
+  {
+    topic: 'Error texts',
+    consul:
+      'They end without a line break. For an unknown ID, `agent/health` sends JSON despite `format=text`.',
+    rollcall: 'They end with one, and `format=text` is honored.',
+    example: [get('/v1/agent/service/a')],
+    covers: isErrorFormat,
+  },
+];

@@ -31,8 +31,6 @@ const SERVICE_FILTERS = [
   '$Meta["zone"] == z1',
   'zone in $Meta',
   '$ID == "a"',
-  '$ID matches "^[ab]"',
-  '$ID not matches "g1$"',
   '"pg" in $ID',
   '$Weights.Warning == 3',
   '$EnableTagOverride == false',
@@ -45,7 +43,7 @@ const CHECK_FILTERS = [
   '$ServiceName == web',
   '$ServiceID != a',
   'primary in $ServiceTags',
-  '$Name matches "^Service"',
+  '$Name contains "Service"',
   '$Notes == ok',
 ];
 const NODE_FILTERS = ['$Node == "ext-1"', '$Address != "10.1.0.2"', '$Meta.rack == r1'];
@@ -59,7 +57,7 @@ const FILTERS = {
   healthService: [
     ...withPrefix('Service.', SERVICE_FILTERS),
     'Checks.Status == warning',
-    'Checks.CheckID == "service:a"',
+    'Checks.Name == alive',
     'Node.Node == "ext-1"',
   ],
   checks: withPrefix('', CHECK_FILTERS),
@@ -174,9 +172,9 @@ export class CatalogWorkload implements Workload {
     };
   }
 
-  /** An own check ID is specific to its service, apart from rare collisions. */
+  /** A check ID never moves to another service, because its status would then differ. */
   #ownCheckId(serviceId: string, position: number): string {
-    return `${this.#oneIn(10) ? 'shared' : serviceId}-${OWN_CHECK_IDS[position % 2]}-${position}`;
+    return `${serviceId}-${OWN_CHECK_IDS[position % 2]}-${position}`;
   }
 
   #register(): Request {

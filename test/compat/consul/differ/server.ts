@@ -5,6 +5,8 @@ import { CatalogNormalizer } from './catalog-response.js';
 import { INDEX_PLACEHOLDER, type Request, type Response } from './request.js';
 
 const KV_PATH = /^\/v1\/(kv|txn)/;
+/** Tells Rollcall that all services are on one machine, whatever addresses they register. */
+const MACHINE_HEADER = { 'x-forwarded-for': '127.0.0.1' };
 const INDEX_FIELDS = ['CreateIndex', 'ModifyIndex'];
 /** Headers that describe only the transfer. */
 const IGNORED_HEADERS = [
@@ -32,7 +34,7 @@ export class Server {
     readLastIndex: (client: KvClient) => number | Promise<number>,
   ) {
     this.#name = name;
-    this.#client = new KvClient(address);
+    this.#client = new KvClient(address, MACHINE_HEADER);
     this.#readLastIndex = readLastIndex;
   }
 
