@@ -267,7 +267,7 @@ export const LAYERS: readonly Layer[] = [
   },
   { folder: 'protocols/http-common', ...ADAPTER_RULES, packages: WEB_PACKAGES },
   { folder: 'protocols/consul', ...ADAPTER_RULES, packages: ['valibot', 'node:'] },
-  { folder: 'protocols/eureka', ...ADAPTER_RULES, packages: ['saxes', 'node:'] },
+  { folder: 'protocols/eureka', ...ADAPTER_RULES, packages: ['saxes', 'valibot', 'node:'] },
   { folder: 'protocols/zookeeper/jute', imports: ['model', 'codec'], isPure: true },
   { folder: `${FOUR_LETTER}/stats.ts`, imports: ['model'], isPure: true },
   {

@@ -44,7 +44,8 @@ export class ClusterSource implements MirrorSource {
     // Start with a linearizable read, because a partitioned member would serve stale state.
     await client.get(SERVICES_ROOT, { signal });
     const nodes = new CatalogReplica();
-    const specs = new WeakMap<Instance, SourceInstance>();
+    const specs = new Map<string, SourceInstance>();
+    const readList = () => ({ instances: [...specs.values()], unusable: [] });
     const watch = client.watch(SERVICES_ROOT, { scope: 'subtree', signal });
     let hasSnapshot = false;
     let staleTimer: NodeJS.Timeout | undefined;
@@ -58,14 +59,18 @@ export class ClusterSource implements MirrorSource {
         if (event.type === 'snapshot' && hasSnapshot) return;
         hasSnapshot ||= event.type === 'snapshot';
         if (!nodes.applyEvent(event)) continue;
-        const instances = [...nodes.instances.values()];
-        const changed = instances.filter((instance) => !specs.has(instance));
-        for (const [instance, withData] of await readProtocolData(client, changed, signal))
-          specs.set(instance, toMirroredSpec(instance, withData));
-        yield () => ({
-          instances: instances.map((instance) => specs.get(instance)!),
-          unusable: [],
-        });
+        const paths =
+          event.type === 'change'
+            ? event.changes.map(({ path }) => path)
+            : [...nodes.instances.keys()];
+        const changed = paths.flatMap((path) => nodes.instances.get(path) ?? []);
+        const withData = await readProtocolData(client, changed, signal);
+        for (const path of paths) {
+          const instance = nodes.instances.get(path);
+          if (instance === undefined) specs.delete(path);
+          else specs.set(path, toMirroredSpec(instance, withData.get(instance)!));
+        }
+        yield readList;
       }
     } finally {
       clearTimeout(staleTimer);
