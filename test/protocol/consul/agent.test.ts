@@ -154,8 +154,8 @@ test.each(['same', 'renamed'])(
 
 test('a Warning weight of 0 reads back as written, and a check has an empty Definition', async () => {
   const Weights = { Passing: 2, Warning: 0 };
-  await register({ Name: 'zero', Port: 1, Weights, Check: { TTL } });
-  const [{ Service, Checks }] = await get('health/service/zero');
+  await register({ Name: 'weightless', Port: 1, Weights, Check: { TTL } });
+  const [{ Service, Checks }] = await get('health/service/weightless');
   expect([Service.Weights, Checks[0].Definition]).toEqual([Weights, {}]);
 });
 
