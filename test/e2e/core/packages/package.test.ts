@@ -17,10 +17,11 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
 const TIMEOUT_MS = 30_000;
 /**
- * Size limit that catches files packed by mistake, such as source maps. The package is about 1.05
- * MB.
+ * Size limit that catches files packed by mistake, such as source maps. The package is about 1.2
+ * MB: 0.6 for the CLI, 0.4 for the library, half of which is the server in `rollcall/testing`, and
+ * 0.2 for declarations, the web UI and the .proto files.
  */
-const PACKED_BYTES_MAX = 1_150_000;
+const PACKED_BYTES_MAX = 1_300_000;
 
 interface PackageJson {
   readonly version: string;
