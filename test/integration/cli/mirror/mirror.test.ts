@@ -256,6 +256,8 @@ test('the mirror copies 1,000 instances at once and skips an instance without an
     return services.reduce((sum, { instances }) => sum + instances, 0) === SERVICES * PER_SERVICE;
   };
   await until(isComplete, 'all instances to be mirrored', 60_000);
+  // The mirror reports only after the responses to all its registrations have arrived.
+  await until(async () => output.includes('bad/one'), 'the report of the skipped instance');
   expect(output.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
     `"rollcall: skipped: bad/one: the node contains no server address"`,
   );
