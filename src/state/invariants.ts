@@ -1,5 +1,6 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
+import { decodeSpec } from '../codec/instance.js';
 import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
@@ -185,7 +186,7 @@ function checkSuspects(state: TreeState): void {
       assert(suspects.get(path) !== undefined, 'listed suspect without a row');
 }
 
-function checkExtensions({ extensions, nodes, revision }: TreeState): void {
+function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): void {
   for (const { row } of extensions.records()) {
     const { health, definitions, writes, owner } = row.extension;
     const node = nodes.get(row.path);
@@ -200,6 +201,10 @@ function checkExtensions({ extensions, nodes, revision }: TreeState): void {
     assert(
       node.kind === 'persistent' && node.childCount === 0,
       'managed instance is not a persistent leaf',
+    );
+    assert(
+      !decodeSpec('', '', node.data)?.suspect || suspects.get(row.path) !== undefined,
+      'managed instance is marked as a suspect without a row',
     );
     const filter = { host: owner.host, id: lastPathSegment(row.path) };
     const indexed = extensions.findManaged(extractNamespaceRoot(row.path), filter);

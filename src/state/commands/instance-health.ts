@@ -38,6 +38,10 @@ export function applyPutCheck(body: PutCheck, context: ApplyContext): Outcome {
   return changeExtension(body, context, (extension, { path }) => {
     if (check.definition !== undefined && extension.owner === undefined)
       return rejected('INVALID_ARGUMENT', `${path} is not managed: its owner must run its checks`);
+    if (check.definition === undefined && extension.definitions.has(check.id)) {
+      const text = `check "${check.id}" of ${path} is managed: report it through the API that registered it`;
+      return rejected('INVALID_ARGUMENT', text);
+    }
     const changed = withCheck(extension, check, context);
     const isResult = check.definition === undefined && findCheck(extension, check.id) !== undefined;
     return (isResult ? undefined : checkExtension(path, changed, context)) ?? changed;

@@ -16,6 +16,7 @@ import type { NodeRecord } from '../node-table.js';
 import {
   buildExtension,
   checkExtension,
+  checkManagedData,
   denyMember,
   isCriticalManaged,
   isReregistration,
@@ -91,7 +92,9 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
   if (node.stat.incarnation !== body.incarnation) return rejected('REPLACED', path);
   if (!canChangeInstance(node, context)) return rejected('DENIED', path);
   const rejection =
-    context.checkSuspectWrite(node) ?? context.checkQuota(path, body.data.length - node.dataLength);
+    context.checkSuspectWrite(node) ??
+    checkManagedData(path, body.data, context) ??
+    context.checkQuota(path, body.data.length - node.dataLength);
   return rejection ?? { type: 'set', stat: context.setData(node, body.data) };
 }
 

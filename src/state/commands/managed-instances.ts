@@ -3,7 +3,7 @@
  * that a registration gets.
  */
 import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
-import { instancePath } from '../../codec/instance.js';
+import { decodeSpec, instancePath } from '../../codec/instance.js';
 import type { Register } from '../../model/command.js';
 import type { RejectedOutcome } from '../../model/command-outcome.js';
 import { applyExtensionSpec, withMaintenance } from '../../model/extension-changes.js';
@@ -43,6 +43,21 @@ export function isCriticalManaged(path: string, { state }: ApplyContext): boolea
 export function denyMember({ userIdentities }: ApplyContext): RejectedOutcome | undefined {
   if (userIdentities !== undefined) return undefined;
   return rejected('DENIED', "a member's own identity may only report the results of probes");
+}
+
+/**
+ * Rejects new data for a managed instance that has the suspect marker, as in a read-modify-write.
+ * Nothing would remove the marker again, so the instance would stay UP after its checks time out.
+ */
+export function checkManagedData(
+  path: string,
+  data: Uint8Array,
+  { state }: ApplyContext,
+): RejectedOutcome | undefined {
+  if (state.extensions.get(path)?.owner === undefined || !decodeSpec('', '', data)?.suspect)
+    return undefined;
+  const text = `only the cluster may mark ${path} as a suspect: remove "suspect" from the data`;
+  return rejected('INVALID_ARGUMENT', text);
 }
 
 /** Returns whether a registration comes from the session, or the host and identity, that has the id. */

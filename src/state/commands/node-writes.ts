@@ -30,7 +30,7 @@ import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-cont
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { countSubtree } from '../quotas.js';
-import { isCriticalManaged } from './managed-instances.js';
+import { checkManagedData, isCriticalManaged } from './managed-instances.js';
 
 const SUFFIX_DIGITS = 10;
 
@@ -109,6 +109,7 @@ export function applySet(body: SetData, context: ApplyContext): SetDataOutcome |
   }
   const rejection =
     context.checkSuspectWrite(node) ??
+    checkManagedData(body.path, body.data, context) ??
     context.checkQuota(body.path, body.data.length - node.dataLength);
   if (rejection !== undefined) return rejection;
   return { type: 'set', stat: context.visibleStat(node, context.setData(node, body.data)) };

@@ -25,6 +25,7 @@ import type {
 } from '../../model/command.js';
 import type { DoneOutcome, RejectedOutcome, RemovedOutcome } from '../../model/command-outcome.js';
 import type { TreeEvent } from '../../model/event.js';
+import { findCheck } from '../../model/extension-changes.js';
 import { asRevision, asSessionId } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
@@ -94,7 +95,8 @@ export function applyReportTimeout(
 
 /**
  * Replaces an instance's extension and emits one event. A check that times out makes an otherwise
- * healthy managed instance a suspect, until none of its checks is timed out any more.
+ * healthy managed instance a suspect, until none of its checks is timed out any more or a failing
+ * one times out.
  */
 export function changeHealth(
   node: NodeRecord,
@@ -111,6 +113,11 @@ export function changeHealth(
     context.setData(node, row.data);
     return;
   }
+  // A served suspect ignores the checks that timed out, which must not hide a known failure.
+  if (row?.source === 'probe' && hasFailingCheckTimedOut(previous, extension)) {
+    endSuspect(row, context);
+    return;
+  }
   const isNewSuspect = row === undefined && timeoutMs !== undefined && wasHealthy(node, previous);
   const data = isNewSuspect
     ? beginSuspect(node, { source: 'probe', timeoutMs }, context)
@@ -123,6 +130,16 @@ export function changeHealth(
 function getExceededTimeoutMs({ health, definitions }: InstanceExtension): number | undefined {
   const check = health.checks.find(({ id, timedOut }) => timedOut && definitions.has(id));
   return check && definitions.get(check.id)!.ttlMs;
+}
+
+function hasFailingCheckTimedOut(
+  previous: InstanceExtension | undefined,
+  { health }: InstanceExtension,
+): boolean {
+  return health.checks.some(({ id, timedOut }) => {
+    const before = findCheck(previous, id);
+    return timedOut && before?.status === 'critical' && !before.timedOut;
+  });
 }
 
 function wasHealthy({ data }: NodeRecord, extension: InstanceExtension | undefined): boolean {
@@ -223,7 +240,7 @@ function unlistSuspect({ path, source, data }: SuspectRow, context: ApplyContext
   }
 }
 
-export function isListed({ data }: NodeRecord): boolean {
+export function isListed({ data }: Pick<NodeRecord, 'data'>): boolean {
   return decodeSpec('', '', data)?.suspect === true;
 }
 
@@ -260,6 +277,8 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   const row = suspects.get(path);
   if (row?.revision === context.revision) return;
   if (type !== 'deleted' && sessions.get(stat.owner)?.placeholderKind === 'loss') return;
+  // Advancing a node's version leaves the marker in its data, and only the row can remove that.
+  if (row !== undefined && type === 'changed' && event.extension?.owner && isListed(event)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
   for (const sameAddressSuspect of suspects.findByAddress(event))

@@ -102,6 +102,13 @@ describe('a result', () => {
     expect(readInstance(driver)!.checks).toMatchObject([{ output: 'first', since }]);
   });
 
+  it('is rejected if it would replace a check that the cluster times, and so stop its timer', () => {
+    const driver = withManaged('x');
+    const body = { kind: 'putCheck', ...TARGET, check: customCheck('x', 'passing') } as const;
+    expect(driver.executeForCode(body)).toBe('INVALID_ARGUMENT');
+    expect(driver.tree.extensions.timedChecksAt(A)).toHaveLength(1);
+  });
+
   it('is rejected for an unknown check, another incarnation and a deregistered instance', () => {
     const driver = withManaged('x');
     expect(driver.executeForCode(report('y', 'passing'))).toBe('NO_NODE');
@@ -364,5 +371,39 @@ describe('a check that times out', () => {
     driver.execute(failure);
     expect([stateOf(driver), suspectsOf(driver)]).toEqual(['DOWN', ['DOWN listed']]);
     expect([...driver.tree.members.instances(WEB)]).toMatchObject([{ state: 'DOWN' }]);
+  });
+
+  it.each(['list', 'unlist'] as const)(
+    'ends the suspect after "%s" if its last result was critical, so the instance stays DOWN',
+    (action) => {
+      const driver = withSuspect();
+      update(driver, action);
+      driver.execute(report('y', 'critical'));
+      const { events } = driver.apply(expireCheck(driver, 'y'));
+      expect(events.map((event) => decodeInstance(event)!.state)).toEqual(['DOWN']);
+      expect([stateOf(driver), suspectsOf(driver)]).toEqual(['DOWN', []]);
+    },
+  );
+
+  it.each(['set', 'updateInstance'] as const)(
+    'makes %s reject the data of the listed suspect, which would keep the instance UP forever',
+    (kind) => {
+      const driver = withSuspect();
+      const { data, stat } = driver.tree.get(A)!;
+      const write: CommandBody =
+        kind === 'set'
+          ? { kind, path: A, data, version: -1 }
+          : { kind, ...TARGET, incarnation: stat.incarnation, data };
+      expect(driver.executeForCode(write)).toBe('INVALID_ARGUMENT');
+      update(driver, 'end');
+      expect([driver.executeForCode(write), stateOf(driver)]).toEqual(['INVALID_ARGUMENT', 'DOWN']);
+    },
+  );
+
+  it('keeps its suspect when only the version of the node is advanced', () => {
+    const driver = withSuspect();
+    const operations = [{ kind: 'raise', path: A, version: 7, createCount: 0 }] as const;
+    driver.execute({ kind: 'transact', guards: [], operations });
+    expect(suspectsOf(driver)).toEqual(['UP listed']);
   });
 });
