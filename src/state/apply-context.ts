@@ -104,7 +104,7 @@ export class ApplyContext {
    * mode is `report`, where a denied command is still applied.
    */
   missingGrant: string | undefined = undefined;
-  /** The total data size of the events emitted so far. */
+  /** The total size of the data and the extensions of the events emitted so far. */
   dataBytes = 0;
   #events: TreeEvent[] | undefined = undefined;
   #createdCount = 0;

@@ -3,9 +3,7 @@
  * bytes. It is not replicated, and after a restart it begins at the loaded revision. Invariant:
  * every event above `compactRevision` is retained.
  */
-
 import type { EventBatch, TreeEvent } from '../model/event.js';
-import { estimateHealthBytes } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX } from '../model/limits.js';
 import { EventRing } from './event-ring.js';
@@ -62,7 +60,7 @@ export class EventHistory {
 
   /**
    * Appends a batch and evicts the oldest ones if over the limit. `dataBytes` is the total data
-   * size of its events.
+   * size of its events, including their extensions.
    */
   push(batch: EventBatch, dataBytes: number): void {
     const bytes = dataBytes + computeOverheadBytes(batch);
@@ -116,7 +114,6 @@ function filterBatch(
 
 function computeOverheadBytes(batch: EventBatch): number {
   let bytes = 0;
-  for (const { path, extension } of batch.events)
-    bytes += EVENT_OVERHEAD_BYTES + path.length + estimateHealthBytes(extension?.health);
+  for (const event of batch.events) bytes += EVENT_OVERHEAD_BYTES + event.path.length;
   return bytes;
 }

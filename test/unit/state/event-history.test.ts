@@ -10,6 +10,7 @@ import { EventHistory } from '../../../src/state/event-history.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { eventWith } from '../../support/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
+import { customCheck, managed } from '../../support/state/managed.js';
 import { anyWideScript } from './script-generators.js';
 
 const matchAll = () => true;
@@ -80,6 +81,13 @@ describe('event history', () => {
     }
     expect(pathsSince(driver.tree, 0)).toBe('compacted');
     expect(pathsSince(driver.tree, 1)).toHaveLength(2);
+  });
+
+  it("the event history counts the output of an instance's checks once", () => {
+    const driver = new Driver(new Tree({ historyBytesMax: 10_000 }));
+    const checks = [customCheck('db', 'critical', 'x'.repeat(4_000))];
+    for (const id of ['a', 'b', 'c']) driver.execute(managed(id, { checks }));
+    expect(driver.tree.compactRevision).toBe(1);
   });
 
   it('the event history replays exactly the events that applying the entries emitted', () => {
