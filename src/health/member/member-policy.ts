@@ -10,13 +10,16 @@ import type { ProbePolicy } from '../probes/probe-policy.js';
 /** Resolves a host name to at least one IP address, or rejects. */
 export type Lookup = (name: string) => Promise<readonly string[]>;
 
-/** `ownHosts` are the address of the instance and the host of its owner. */
+/**
+ * `ownerHost` is the machine that the registration came from, and only its responses are quoted.
+ * The instance's address proves nothing, because the client chooses it.
+ */
 export function createMemberPolicy(
   allowlist: CheckAllowlist,
   lookup: Lookup,
-  ownHosts: readonly string[],
+  ownerHost: string,
 ): ProbePolicy {
-  const isOwnHost = (host: string) => ownHosts.map(normalizeHost).includes(normalizeHost(host));
+  const ownerIp = parseIp(ownerHost)?.join();
   return {
     async resolve(host) {
       if (allowlist.isEmpty) throw new Error(describeForbiddenAddress(host));
@@ -25,12 +28,8 @@ export function createMemberPolicy(
       if (address === undefined) throw new Error(describeForbiddenAddress(addresses[0]!));
       return address;
     },
-    mayQuote: (host, address) => isOwnHost(address) || isOwnHost(host),
+    mayQuote: (address) => ownerIp !== undefined && parseIp(address)?.join() === ownerIp,
   };
-}
-
-function normalizeHost(host: string): string {
-  return parseIp(host)?.join() ?? host.toLowerCase();
 }
 
 /**

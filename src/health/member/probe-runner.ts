@@ -22,7 +22,6 @@ export interface ProbedInstance {
   /** The qualified path of the instance's node. */
   readonly path: string;
   readonly incarnation: number;
-  readonly address: string;
   readonly extension: InstanceExtension & { readonly owner: InstanceOwner };
 }
 

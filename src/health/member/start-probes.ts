@@ -1,7 +1,6 @@
 /** Connects a probe runner to a member's state, network and API. */
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { ManagedInstances } from '../../api/managed-instances.js';
-import { decodeHostPort } from '../../codec/instance.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
@@ -46,13 +45,12 @@ export const startProbes: MemberTask = (context) => {
   };
 };
 
-function toProbedInstance({ path, stat, data, extension }: TreeNode): ProbedInstance | undefined {
+function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance | undefined {
   if (extension?.owner === undefined) return undefined;
   if (![...extension.definitions.values()].some(({ probe }) => probe)) return undefined;
   return {
     path,
     incarnation: stat.incarnation,
-    address: decodeHostPort(data)?.address ?? '',
     extension: { ...extension, owner: extension.owner },
   };
 }
@@ -68,8 +66,8 @@ function createRunnerDeps(context: MemberTaskContext): ProbeRunnerDeps {
     logger,
     selfName: service.status().self.name,
     getMembers: () => listProbingMembers(service),
-    probe: ({ target, timeoutMs }, { address, extension }, signal) => {
-      const policy = createMemberPolicy(allowlist, lookup, [address, extension.owner.host]);
+    probe: ({ target, timeoutMs }, { extension }, signal) => {
+      const policy = createMemberPolicy(allowlist, lookup, extension.owner.host);
       return runCheck(createProbe(target, policy), timeoutMs, signal);
     },
     report: async ({ path, incarnation }, checkId, result) => {

@@ -35,7 +35,7 @@ export async function probeGrpc(
     const [, socketCode] = CONNECT_ERROR_PATTERN.exec(details) ?? [];
     if (code === status.UNAVAILABLE && socketCode !== undefined)
       throw Object.assign(new Error(socketCode), { code: socketCode });
-    const quote = policy.mayQuote(target.host, address) ? details : '';
+    const quote = policy.mayQuote(address) ? details : '';
     return createResult('critical', describeStatus(code, quote));
   } finally {
     closeClient(client);

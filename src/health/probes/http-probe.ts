@@ -32,7 +32,7 @@ export async function probeHttp(
     const body = await readBody(response);
     const nextTarget = target.followRedirects ? followRedirect(target, response) : undefined;
     if (nextTarget === undefined)
-      return toResult(response.statusCode ?? 0, policy.mayQuote(host, address) ? body : '');
+      return toResult(response.statusCode ?? 0, policy.mayQuote(address) ? body : '');
     target = nextTarget;
   }
   return createResult('critical', `stopped after ${PROBE_REDIRECTS_MAX} redirects`);

@@ -9,8 +9,8 @@ export interface ProbePolicy {
    * does not look the host up again, which could give another address (DNS rebinding).
    */
   resolve(host: string): Promise<string>;
-  /** Returns whether the output may quote text that this server sent. */
-  mayQuote(host: string, address: string): boolean;
+  /** Returns whether the output may quote text that the server at this address sent. */
+  mayQuote(address: string): boolean;
 }
 
 /** The policy of a program that probes targets of its own choice. */

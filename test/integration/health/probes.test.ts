@@ -220,8 +220,8 @@ describe('HTTP redirects', () => {
 
 describe('the probes of a member', () => {
   const lookup: Lookup = async (name) => [name === 'inside.test' ? HOST : '127.0.0.2'];
-  const createPolicy = (ownHosts: string[], networks = HOST, resolve = lookup) =>
-    createMemberPolicy(new CheckAllowlist(networks), resolve, ownHosts);
+  const createPolicy = (ownerHost = '10.0.0.9', networks = HOST, resolve = lookup) =>
+    createMemberPolicy(new CheckAllowlist(networks), resolve, ownerHost);
 
   it('no kind of probe connects to an address outside the allowlist', async () => {
     let connections = 0;
@@ -229,7 +229,7 @@ describe('the probes of a member', () => {
     const tcpTarget = { kind: 'tcp', host: HOST, port } as const;
     for (const networks of ['10.0.0.0/8', ''])
       for (const target of [httpTarget(port), tcpTarget, grpcTarget(port)])
-        expect(await runProbe(target, createPolicy([], networks))).toEqual(
+        expect(await runProbe(target, createPolicy('10.0.0.9', networks))).toEqual(
           mentioning(HOST, '--consul-checks'),
         );
     expect(connections).toBe(0);
@@ -237,43 +237,43 @@ describe('the probes of a member', () => {
 
   it.each(['127.0.0.2', 'outside.test'])('a redirect to %s is not followed', async (host) => {
     const { port } = await startRecorder([302, `http://${host}:1/`]);
-    const output = await runProbe(httpTarget(port, { followRedirects: true }), createPolicy([]));
+    const output = await runProbe(httpTarget(port, { followRedirects: true }), createPolicy());
     expect(output).toEqual(mentioning('127.0.0.2', '--consul-checks'));
   });
 
   it('a probe connects to the address that was allowed, and looks each redirect up again', async () => {
     const { port, requests } = await startRecorder([302, '/next']);
     const addresses = [HOST, '169.254.169.254'];
-    const policy = createPolicy([], '0.0.0.0/0', async () => [addresses.shift()!]);
+    const policy = createPolicy('10.0.0.9', '0.0.0.0/0', async () => [addresses.shift()!]);
     const target = httpTarget(port, { url: `http://inside.test:${port}/`, followRedirects: true });
     expect(await runProbe(target, policy)).toContain('169.254.169.254');
     expect(requests).toMatchObject([{ headers: { host: `inside.test:${port}` } }]);
   });
 
   it('a lookup that hangs counts against the timeout', async () => {
-    const policy = createPolicy([], HOST, () => new Promise(() => {}));
+    const policy = createPolicy('10.0.0.9', HOST, () => new Promise(() => {}));
     expect(await probe({ kind: 'tcp', host: 'a.test', port: 1 }, policy, 100)).toEqual(TIMED_OUT);
   });
 
-  it('the output quotes a body only if the final target is one of the own hosts', async () => {
+  it("the output quotes a body only if the final target is the owner's host", async () => {
     const port = await startHttpServer(({ url }, response) => {
       if (url === '/') response.writeHead(302, { location: `http://${HOST}:${port}/next` }).end();
       else response.writeHead(403, 'secret').end('secret');
     });
     const target = httpTarget(port, { url: `http://inside.test:${port}/`, followRedirects: true });
-    expect(await runProbe(target, createPolicy(['10.0.0.9', HOST]))).toBe('403: secret');
-    expect(await runProbe(target, createPolicy(['10.0.0.9', 'inside.test']))).toBe('403 Forbidden');
+    expect(await runProbe(target, createPolicy(HOST))).toBe('403: secret');
+    expect(await runProbe(target, createPolicy('inside.test'))).toBe('403 Forbidden');
   });
 
-  it('the output quotes the details of a gRPC error only for one of the own hosts', async () => {
+  it("the output quotes the details of a gRPC error only for the owner's host", async () => {
     const server = new Server();
     const error = { code: grpcStatus.INTERNAL, details: 'secret' };
     server.addService(healthService(), {
       Check: (_: unknown, respond: (error: object) => void) => respond(error),
     });
     const target = { ...grpcTarget(await bind(server)), host: 'inside.test' };
-    expect(await runProbe(target, createPolicy([HOST]))).toBe('INTERNAL: secret');
-    expect(await runProbe(target, createPolicy([]))).toBe('INTERNAL');
+    expect(await runProbe(target, createPolicy(HOST))).toBe('INTERNAL: secret');
+    expect(await runProbe(target, createPolicy())).toBe('INTERNAL');
   });
 });
 

@@ -27,7 +27,7 @@ async function register(
   {
     namespace = '',
     address = '127.0.0.1',
-    host = '10.0.0.1',
+    host = '127.0.0.1',
     target = '127.0.0.1',
     timeoutMs = 60_000,
   } = {},
@@ -83,7 +83,7 @@ test.each(['', 'team'])('a check in the namespace %j follows its server', async 
 });
 
 test.each([
-  [{ address: '127.0.0.1', host: '10.0.0.1' }, '503: database unreachable'],
+  [{ address: '127.0.0.1', host: '10.0.0.1' }, '503 Service Unavailable'],
   [{ address: '10.0.0.1', host: '127.0.0.1' }, '503: database unreachable'],
   [{ address: '10.0.0.1', host: '10.0.0.1' }, '503 Service Unavailable'],
 ])('a probe of 127.0.0.1 for the instance %j has the output %j', async (options, output) => {

@@ -33,7 +33,7 @@ function createInstance(
   const checks = definitions.map(([id]) => ({ ...result, id, kind: 'tcp' as const, since: 0 }));
   const health = { checks, maintenance: [], revision: asRevision(1) };
   const extension = { health, definitions: new Map(definitions), owner };
-  return { path: `/services/web/${id}`, incarnation, address: '10.0.0.1', extension };
+  return { path: `/services/web/${id}`, incarnation, extension };
 }
 
 /** A runner whose probes of hosts named "hang…" take their whole timeout. */
