@@ -5,7 +5,7 @@
 import { describeSize } from '../format/units.js';
 import { UI_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
-import { ApiError, request } from './api-client.js';
+import { ApiError, apiPath, request } from './api-client.js';
 import { formatCommand } from './cli-command.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
 import {
@@ -68,6 +68,26 @@ function tooLargeError(fallbackCommand: string): Error {
   );
 }
 
+/**
+ * Returns the paths of the instances that have health checks. An import would restore only their
+ * nodes, which would then stay UP forever.
+ */
+async function findCheckedInstances(nodes: readonly ListedNode[]): Promise<ReadonlySet<string>> {
+  const instances = nodes.filter(
+    ({ path, data }) => data !== '' && isWithin(path, CATALOG_ROOT) && splitPath(path).length === 3,
+  );
+  const checkedPaths = new Set<string>();
+  for (const service of new Set(instances.map(({ path }) => parentPath(path)!))) {
+    const response = await request(apiPath(splitPath(service))).catch((error: unknown) => {
+      // The user may be allowed to read an instance's node, but not its service.
+      if (!(error instanceof ApiError) || error.code !== 'DENIED') throw error;
+    });
+    for (const { id, checks = [] } of (await response?.json())?.instances ?? [])
+      if (checks.length > 0) checkedPaths.add(`${service}/${id}`);
+  }
+  return checkedPaths;
+}
+
 export async function exportValues(path: string): Promise<void> {
   const cliCommand = formatCommand(['tree', 'export', path]);
   const roots =
@@ -78,10 +98,15 @@ export async function exportValues(path: string): Promise<void> {
       : [path];
   const lines: string[] = [];
   let hiddenCount = 0;
+  let checkedCount = 0;
   for (const root of roots) {
     const nodes = await listNodes(root, true, cliCommand);
     hiddenCount += nodes.filter((node, i) => isHidden(node, nodes[i + 1])).length;
-    lines.push(...nodes.filter((node) => !isEphemeral(node)).map(toExportLine));
+    const lastingNodes = nodes.filter((node) => !isEphemeral(node));
+    const checkedPaths = await findCheckedInstances(lastingNodes);
+    const exportedNodes = lastingNodes.filter((node) => !checkedPaths.has(node.path));
+    checkedCount += lastingNodes.length - exportedNodes.length;
+    lines.push(...exportedNodes.map(toExportLine));
   }
   const name = `${splitPath(path).at(-1) ?? frame.value?.cluster ?? 'tree'}.jsonl`;
   saveFile(new Blob(lines), name);
@@ -89,8 +114,12 @@ export async function exportValues(path: string): Promise<void> {
     hiddenCount === 0
       ? ''
       : ` You cannot fully read ${formatInteger(hiddenCount)} of the nodes, so the export is incomplete.`;
+  const checkedNote =
+    checkedCount === 0
+      ? ''
+      : ` Skipped ${formatCount(checkedCount, 'instance')} with health checks.`;
   showToast({
-    text: `Exported ${formatCount(lines.length, 'node')} to ${name}.${warning}`,
+    text: `Exported ${formatCount(lines.length, 'node')} to ${name}.${checkedNote}${warning}`,
     isError: hiddenCount > 0,
   });
 }

@@ -127,6 +127,22 @@ const chooseFile = (page: Page, name: string, text: string) =>
     .getByLabel('Import nodes from a file')
     .setInputFiles({ name, mimeType: 'application/jsonl', buffer: Buffer.from(text) });
 
+test('a UI export skips instances with health checks, as the CLI export does', async () => {
+  const { client, processes, open } = uiFixture();
+  const checks = [{ id: 'db', status: 'critical' }] as const;
+  await client.register('web', { address: '10.0.0.1', port: 1 }, { id: 'plain', static: true });
+  await client.register(
+    'web',
+    { address: '10.0.0.2', port: 1 },
+    { id: 'checked', static: true, checks },
+  );
+  const { page } = await open('tree/services');
+  const { text } = await downloadVia(page, 'Export');
+  await page.getByText('Skipped 1 instance with health checks.').waitFor();
+  expect(text).toContain('/services/web/plain');
+  expect(text.trim()).toBe((await processes.run('tree', 'export', '/services')).out.trim());
+});
+
 test('a UI export matches the CLI export and imports back byte for byte', async () => {
   const { client, processes, open } = uiFixture();
   const bytes = Uint8Array.of(0xff, 0, 1);
