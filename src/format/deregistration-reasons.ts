@@ -47,7 +47,7 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
   deregistered: {
     describe: (departure) =>
       departure.actor === ''
-        ? `a client deregistered it${staticNote(departure)}`
+        ? `a client deregistered it${noSessionNote(departure)}`
         : `${departure.actor} deregistered it${reasonNote(departure)}`,
     hint: (departure) =>
       departure.actor === ''
@@ -136,12 +136,12 @@ function unknownReasonText(reason: string): ReasonText {
 }
 
 function sessionNote(departure: DepartureView): string {
-  if (departure.session === 0) return staticNote(departure);
+  if (departure.session === 0) return noSessionNote(departure);
   return ` (session ${describeSession(departure.session)}${memberNote(departure)})`;
 }
 
-function staticNote({ session }: DepartureView): string {
-  return session === 0 ? ' (it was a static registration without a session)' : '';
+function noSessionNote({ session }: DepartureView): string {
+  return session === 0 ? ' (it had no session)' : '';
 }
 
 function memberNote({ member }: DepartureView): string {

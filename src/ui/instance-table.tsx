@@ -295,7 +295,9 @@ function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly vi
         </div>
         <DetailItem
           name="Session"
-          text={session === 0 ? 'none (static registration)' : `0x${session.toString(16)}`}
+          text={
+            session === 0 ? 'none (static or Consul registration)' : `0x${session.toString(16)}`
+          }
         />
         {row.failures?.map((text) => (
           <DetailItem key={text} name="Health" text={text} />

@@ -195,7 +195,7 @@ function describePresence(
   const name = describeInstanceName({ service, id });
   if (current === undefined) return `${name} is not registered.`;
   const { instance, changedTime, session } = current;
-  const owner = session === 0 ? 'static' : `session ${describeSession(session)}`;
+  const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
   const since = Math.max(changedTime, ...(instance.checks ?? []).map((check) => check.since));
   const sinceText = `for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const location = formatAddress(instance);
@@ -462,7 +462,7 @@ interface CurrentInstance {
   /** When the instance registered, in Unix milliseconds by the leader's clock. */
   readonly joinedTime: number;
   readonly changedTime: number;
-  /** ID of the owning session, or 0 for a static registration. */
+  /** ID of the owning session, or 0 for a static or managed instance. */
   readonly session: number;
   /** Set only while the instance is STARTING. */
   readonly starting?: StartingDetails | undefined;
