@@ -21,6 +21,7 @@ interface Stamp {
 export const EMPTY_EXTENSION: InstanceExtension = {
   health: { checks: [], maintenance: [], revision: NO_INDEX },
   definitions: new Map(),
+  writes: new Map(),
 };
 
 export function findCheck(

@@ -4,10 +4,21 @@
  * never throws).
  */
 import { decodeCommand } from '../../../src/codec/command.js';
+import type { CommandBody } from '../../../src/model/command.js';
 import { asRevision, asTerm } from '../../../src/model/id-types.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { encodeEntry, START_TIME_MS } from '../../support/state/driver.js';
+import {
+  A,
+  managed,
+  report,
+  setHostMaintenance,
+  setMaintenance,
+  TARGET,
+  TCP_PROBE,
+  ttlCheck,
+} from '../../support/state/managed.js';
 import type { Target } from '../target.js';
 import { samples } from './formats.js';
 
@@ -33,6 +44,24 @@ const SETUP_ENTRIES: readonly Uint8Array[] = [
     { ...NODE, path: '/e', data: DATA, nodeKind: 'ephemeral' },
     { session: 1, epoch: 1, seq: 1 },
   ),
+  encodeEntry(managed('a', { checks: [ttlCheck('x'), ttlCheck('y', { probe: TCP_PROBE })] })),
+];
+
+/** Commands that match the managed instance of the setup, which random ones never do. */
+const HEALTH_SEEDS: readonly CommandBody[] = [
+  report('x', 'critical', { timedOut: true }),
+  setMaintenance('kernel'),
+  setHostMaintenance('kernel'),
+  { kind: 'putCheck', ...TARGET, check: ttlCheck('z') },
+  { kind: 'removeCheck', ...TARGET, checkId: 'x' },
+  {
+    kind: 'expireCheck',
+    path: A,
+    checkId: 'y',
+    revision: asRevision(SETUP_ENTRIES.length),
+    term: asTerm(1),
+    action: 'timeout',
+  },
 ];
 
 const LENGTH_BYTES = 2;
@@ -68,7 +97,7 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
 const apply: Target = {
   name: 'apply',
   description: 'committed log entries with arbitrary content',
-  seeds: samples(anyCommandBody, 60).map((body, i) =>
+  seeds: [...samples(anyCommandBody, 60), ...HEALTH_SEEDS].map((body, i) =>
     packEntries([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
   ),
   run: (input) => {

@@ -5,6 +5,14 @@ import fc from 'fast-check';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
 import type { Outcome } from '../../../src/model/command-outcome.js';
 import { REJECTION_CODES } from '../../../src/model/errors.js';
+import {
+  CHECK_KINDS,
+  CHECK_STATUSES,
+  type CheckDefinition,
+  type CheckResult,
+  type CheckSpec,
+  type ProbeTarget,
+} from '../../../src/model/health-check.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
 import type { NodeStat } from '../../../src/model/node.js';
 import { validateName } from '../../../src/model/path.js';
@@ -127,6 +135,100 @@ const anyInstanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
   }),
 );
 
+const nonEmptyText = fc.string({ minLength: 1, maxLength: 40 });
+const duration = fc.integer({ min: 1, max: 2 ** 31 });
+const endpoint = { host: text, port: fc.integer({ min: 1, max: 65_535 }) };
+const anyProbeTarget: fc.Arbitrary<ProbeTarget> = fc.oneof(
+  fc.record({
+    kind: fc.constant('http' as const),
+    url: text,
+    method: text,
+    headers: fc.dictionary(text, fc.array(text, { maxLength: 2 }), { maxKeys: 2 }),
+    body: text,
+    followRedirects: fc.boolean(),
+    tlsSkipVerify: fc.boolean(),
+  }),
+  fc.record({ kind: fc.constant('tcp' as const), ...endpoint }),
+  fc.record({
+    kind: fc.constant('grpc' as const),
+    ...endpoint,
+    service: text,
+    tls: fc.boolean(),
+    tlsSkipVerify: fc.boolean(),
+  }),
+);
+const anyDefinition: fc.Arbitrary<CheckDefinition> = fc.record(
+  {
+    ttlMs: fc.nat(),
+    deregisterAfterMs: fc.nat(),
+    protocolData: text,
+    probe: fc.record({
+      target: anyProbeTarget,
+      intervalMs: duration,
+      timeoutMs: duration,
+      successesBeforePassing: fc.integer({ min: 1 }),
+      failuresBeforeCritical: fc.integer({ min: 1 }),
+    }),
+  },
+  { requiredKeys: ['ttlMs', 'deregisterAfterMs', 'protocolData'] },
+);
+const anyCheckResult: fc.Arbitrary<CheckResult> = fc.oneof(
+  fc.record({ status: fc.constantFrom(...CHECK_STATUSES), output: text }),
+  text.map((output) => ({ status: 'critical', output, timedOut: true }) as const),
+);
+const anyCheckSpec: fc.Arbitrary<CheckSpec> = fc
+  .tuple(
+    fc.record(
+      { id: nonEmptyText, kind: fc.constantFrom(...CHECK_KINDS), definition: anyDefinition },
+      { requiredKeys: ['id', 'kind'] },
+    ),
+    anyCheckResult,
+  )
+  .map(([check, result]) => ({ ...check, ...result }));
+const registration = { service: anyName, id: anyName, incarnation: revision };
+const mode = { isEnabled: fc.boolean(), reason: text };
+
+const anyHealthBody: fc.Arbitrary<CommandBody> = fc.oneof(
+  fc.record({
+    kind: fc.constant('register' as const),
+    service: anyName,
+    id: anyName,
+    address: nonEmptyText,
+    port: endpoint.port,
+    data: anyData,
+    isStatic: fc.constant(true),
+    takeover: fc.boolean(),
+    extension: fc.record(
+      {
+        checks: fc.uniqueArray(anyCheckSpec, { selector: ({ id }) => id, maxLength: 3 }),
+        host: nonEmptyText,
+        protocolData: fc.record({ protocol: fc.constantFrom('consul', 'eureka'), json: text }),
+        keepsOtherChecks: fc.constant(true as const),
+      },
+      { requiredKeys: ['checks', 'host'] },
+    ),
+  }),
+  fc.record({ kind: fc.constant('putCheck' as const), ...registration, check: anyCheckSpec }),
+  fc.record({ kind: fc.constant('removeCheck' as const), ...registration, checkId: nonEmptyText }),
+  fc.record({
+    kind: fc.constant('reportCheck' as const),
+    ...registration,
+    checkId: nonEmptyText,
+    result: anyCheckResult,
+  }),
+  fc.record({ kind: fc.constant('setMaintenance' as const), ...registration, ...mode }),
+  fc.record({ kind: fc.constant('setHostMaintenance' as const), host: nonEmptyText, ...mode }),
+  fc.record({
+    kind: fc.constant('expireCheck' as const),
+    path: anyPath,
+    checkId: nonEmptyText,
+    revision,
+    term: count.map(asTerm),
+    action: fc.constantFrom('timeout', 'deregister' as const),
+  }),
+  fc.record({ kind: fc.constant('reviewInstance' as const), path: anyPath }),
+);
+
 const anyMaintenanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record(
     { kind: fc.constant('deleteTree' as const), path: anyPath, by: anyAuditInfo },
@@ -239,6 +341,7 @@ export const anyCommandBody: fc.Arbitrary<CommandBody> = fc.oneof(
     suspects: fc.constantFrom('none', 'listed', 'unlisted' as const),
   }),
   anyInstanceBody,
+  { weight: 3, arbitrary: anyHealthBody },
   anyMaintenanceBody,
 );
 

@@ -10,7 +10,8 @@ import type {
   TransactOperation,
   TreeOperation,
 } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
+import { CHECK_STATUSES } from '../../../src/model/health-check.js';
+import { asRevision, asSessionId, asTerm, NO_INDEX } from '../../../src/model/id-types.js';
 import type { AclEntry } from '../../../src/model/node.js';
 import {
   bytes,
@@ -23,6 +24,7 @@ import {
   set,
   setAcl,
 } from '../../support/state/driver.js';
+import { customCheck, HOST, managed, ttlCheck } from '../../support/state/managed.js';
 
 export interface Step {
   readonly body: CommandBody;
@@ -346,11 +348,98 @@ export const anyScript: fc.Arbitrary<Step[]> = fc
     ...steps,
   ]);
 
+const instanceId = fc.constantFrom('m', 'm', 'm', 'i', 'j');
+const instancePath = instanceId.map((id) => `/services/t/${id}`);
+const target = { service: fc.constant('t'), id: instanceId, incarnation: fc.constant(NO_INDEX) };
+const checkId = fc.constantFrom('x', 'y');
+const status = fc.constantFrom(...CHECK_STATUSES);
+const timedCheck = checkId.map((id) => ttlCheck(id));
+const ownCheck = fc.tuple(checkId, status).map(([id, value]) => customCheck(id, value));
+const mode = { isEnabled: fc.boolean(), reason: data };
+const TIMED_OUT = { status: 'critical', output: '', timedOut: true } as const;
+
+/** The revision at which a wide script registers the managed instance `m`. */
+const MANAGED_REVISION = asRevision(9);
+const recentRevision = fc.integer({ min: 0, max: 5 }).map((n) => asRevision(MANAGED_REVISION + n));
+
+const healthCommand: fc.Arbitrary<CommandBody> = fc.oneof(
+  fc
+    .tuple(instanceId, timedCheck, fc.constantFrom(HOST, 'other'), fc.boolean())
+    .map(([id, check, host, keepsOtherChecks]) => {
+      const spec = { checks: [check], host, ...(keepsOtherChecks && { keepsOtherChecks }) };
+      return managed(id, spec, { service: 't' });
+    }),
+  fc
+    .tuple(instanceId, ownCheck)
+    .map(([id, check]) => register('t', id, { extension: { checks: [check] } })),
+  fc.record({ kind: fc.constant('putCheck'), ...target, check: fc.oneof(timedCheck, ownCheck) }),
+  fc.record({ kind: fc.constant('removeCheck'), ...target, checkId }),
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      kind: fc.constant('reportCheck'),
+      ...target,
+      checkId,
+      result: fc.oneof(fc.record({ status, output: data }), fc.constant(TIMED_OUT)),
+    }),
+  },
+  fc.record({ kind: fc.constant('setMaintenance'), ...target, ...mode }),
+  fc.record({ kind: fc.constant('setHostMaintenance'), host: fc.constant(HOST), ...mode }),
+  fc.record({
+    kind: fc.constant('expireCheck'),
+    path: instancePath,
+    checkId,
+    revision: recentRevision,
+    term: fc.constant(asTerm(1)),
+    action: fc.constantFrom('timeout', 'deregister'),
+  }),
+  fc.record({
+    kind: fc.constant('updateSuspect'),
+    path: instancePath,
+    revision: recentRevision,
+    action: fc.constantFrom('list', 'unlist', 'end'),
+  }),
+  fc.record({ kind: fc.constant('reviewInstance'), path: instancePath }),
+  // A transaction with the last of these operations is rolled back.
+  instancePath.chain((p) =>
+    fc.record({
+      kind: fc.constant('transact'),
+      guards: fc.constant([]),
+      operations: fc.subarray([
+        raise(p, 7, 0),
+        set(p, 'x'),
+        remove(p),
+        create(p, { nodeKind: 'ephemeral' }),
+        remove('/missing'),
+      ]),
+    }),
+  ),
+);
+
+const healthStep: fc.Arbitrary<Step> = fc.record({
+  body: healthCommand,
+  asking: fc.oneof(fc.record({ identities }), fc.constant({ session: 1, epoch: 1 })),
+});
+
+const REGISTER_MANAGED: Step = {
+  body: managed('m', { checks: [ttlCheck('x'), ttlCheck('y')] }, { service: 't', port: 3 }),
+  asking: {},
+};
+
+/** Like `anyScript`, with a managed instance and commands for health checks in between. */
+const healthScript: fc.Arbitrary<Step[]> = fc
+  .tuple(anyScript, fc.array(fc.option(healthStep), { minLength: 30, maxLength: 30 }))
+  .map(([steps, extraSteps]) => [
+    ...steps.slice(0, MANAGED_REVISION - 1),
+    REGISTER_MANAGED,
+    ...steps.slice(MANAGED_REVISION - 1).flatMap((step, i) => [extraSteps[i] ?? [], step].flat()),
+  ]);
+
 /**
- * Like `anyScript`, but some requests also carry origin numbers, which the reference model does not
- * implement.
+ * Like `anyScript`, plus what the reference model does not implement: health checks, and origin
+ * numbers on some requests.
  */
-export const anyWideScript: fc.Arbitrary<Step[]> = anyScript.chain((steps) =>
+export const anyWideScript: fc.Arbitrary<Step[]> = healthScript.chain((steps) =>
   fc.array(fc.boolean(), { minLength: 70, maxLength: 70 }).map((forwarded) => {
     let number = 0;
     return steps.map((step, i) =>
