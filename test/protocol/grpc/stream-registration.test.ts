@@ -6,7 +6,8 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { InstanceState } from '../../../src/gen/index.js';
 import { codec, services } from '../../../src/rpc/service-definitions.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
@@ -150,4 +151,31 @@ test('a generated instance id that is in use gets a suffix, but an explicit one 
   const conflicting = registerStream('named', { id: '10.0.0.1-1' });
   expect(await conflicting.end()).toMatchObject({ detail: { code: 'ID_IN_USE' } });
   registration.cancel();
+});
+
+test('a stream-bound registration whose session expires registers again with its latest check results', async () => {
+  const { service } = harness.member;
+  const attach = service.attach.bind(service);
+  // The session of the first attempt gets no heartbeats.
+  const spy = vi.spyOn(service, 'attach').mockImplementationOnce((options, sink) => {
+    const attachment = attach(options, sink);
+    const submit = attachment.submit.bind(attachment);
+    attachment.submit = (requests) => submit(requests.filter(({ type }) => type !== 'touch'));
+    return attachment;
+  });
+  onTestFinished(() => spy.mockRestore());
+  const checks = ['db', 'disk'].map((id) => ({ id, status: 'passing' }));
+  const timeouts = { sessionTimeoutMs: 10_000, graceMs: 0 };
+  const registration = registerStream('checked', { id: 'x', checks, ...timeouts });
+  onTestFinished(() => registration.cancel());
+  const { incarnation } = (await registration.next()).instance!;
+  const failing = { id: 'db', status: 'critical', output: 'unreachable' };
+  await harness.call(Catalog.ReportCheck, { service: 'checked', id: 'x', check: failing });
+  expect(await waitForDeparture('checked')).toMatchObject({ reason: 'expired' });
+  await harness.advanceUntil(async () =>
+    (await listInstances('checked')).some((instance) => instance.incarnation !== incarnation),
+  );
+  expect(await listInstances('checked')).toMatchObject([
+    { state: InstanceState.DOWN, checks: [failing, checks[1]] },
+  ]);
 });
