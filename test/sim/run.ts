@@ -7,8 +7,7 @@ import { encodeBody } from '../../src/codec/command.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
 import { listEras, STEP_CHECKS } from './checkers/steps.js';
-import { FLEETS } from './clients/index.js';
-import { createManagedFleet } from './clients/managed/fleet.js';
+import { CHECK_FLEETS, FLEETS } from './clients/index.js';
 import { clientNetOf } from './clients/net/client-net.js';
 import { createClientFaults } from './clients/net/nemesis.js';
 import { Cluster } from './cluster.js';
@@ -31,7 +30,7 @@ export interface RunResult {
   readonly counts: ReadonlyMap<string, number>;
 }
 
-/** Selects other clients than the default ones. `checks`: managed instances with TTL checks. */
+/** Selects other clients than the default ones. `checks`: managed instances with health checks. */
 export type Scenario = 'checks';
 
 export interface RunOptions {
@@ -101,7 +100,7 @@ class Simulation {
     const world = new World(options.seed);
     const hasChecks = options.scenario === 'checks';
     const swarm = hasChecks ? drawCheckSwarm(world) : drawSwarm(world);
-    const fleets = hasChecks ? [createManagedFleet] : FLEETS;
+    const fleets = hasChecks ? CHECK_FLEETS : FLEETS;
     const cluster = new Cluster(world, swarm);
     this.#options = options;
     this.#swarm = swarm;

@@ -96,7 +96,10 @@ export function drawSwarm(world: World): Swarm {
  */
 export function drawCheckSwarm(world: World): Swarm {
   const managed = { concurrent: 6, max: 30, deathPercent: 10 };
-  const clients = new Map([['managed', managed]]);
+  const clients = new Map([
+    ['managed', managed],
+    ['outages', OUTAGES],
+  ]);
   return { ...drawSwarm(world), clients, isReplaced: false, hasOverloadPhase: false };
 }
 

@@ -1,5 +1,6 @@
 /** Factories for every kind of client program that can run against a simulated cluster. */
 import type { FleetFactory } from '../interfaces.js';
+import { createManagedFleet } from './managed/fleet.js';
 import { createRawFleet } from './raw/fleet.js';
 import { SdkFleet } from './sdk/index.js';
 import { createTtlFleet } from './ttl/fleet.js';
@@ -11,5 +12,11 @@ export const FLEETS: readonly FleetFactory[] = [
   (cluster) => new SdkFleet(cluster),
   createZooKeeperFleet,
   createTtlFleet,
-  createOutageFleet,
+  (cluster) => createOutageFleet(cluster, false),
+];
+
+/** The fleets of the `checks` scenario. */
+export const CHECK_FLEETS: readonly FleetFactory[] = [
+  createManagedFleet,
+  (cluster) => createOutageFleet(cluster, true),
 ];

@@ -14,6 +14,8 @@ import type { TreeNode } from '../../../src/model/node.js';
 import { lastPathSegment } from '../../../src/model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
 import { create, register } from '../../support/state/driver.js';
+import { TCP_PROBE } from '../../support/state/managed.js';
+import { registerManaged, reportCheck } from '../../support/state/managed-instances.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 
 const TIMEOUT_MS = 2_000;
@@ -408,37 +410,34 @@ describe('a registration at the address and port of a suspect', () => {
 });
 
 describe('probes that get no response', () => {
-  const timeOut = (fleet: Fleet, server: Server, id: string) =>
-    fleet.write(server, { kind: 'reportTimeout', service: 'web', id, timeoutMs: TIMEOUT_MS });
-
-  it('an instance whose probe timed out goes DOWN one second after another instance responds', () => {
+  function startProbed(ids: string): Fleet {
     const fleet = new Fleet();
-    timeOut(fleet, fleet.start('web', 'abc')[0]!, 'a');
-    fleet.advance(1_800);
+    for (const id of ids)
+      fleet.writeAsOperator(registerManaged(id, { ttlMs: 60_000, probe: TCP_PROBE }));
+    fleet.advance(200);
+    return fleet;
+  }
+  const timeOut = (fleet: Fleet, id: string) =>
+    fleet.writeAsOperator(reportCheck(id, { status: 'critical', timedOut: true }));
+  const pass = (fleet: Fleet, id: string) =>
+    fleet.writeAsOperator(reportCheck(id, { status: 'passing' }));
+
+  it('an instance whose probe timed out goes DOWN once another instance responds', () => {
+    const fleet = startProbed('abc');
+    timeOut(fleet, 'a');
+    fleet.advance(1_000);
+    expect(fleet.list()).toBe('a?bc');
+    pass(fleet, 'b');
+    fleet.advance(400);
     expect(fleet.list()).toBe('bc');
     expect(fleet.nodes(servicePath('web')).map(decodeInstance)[0]!.state).toBe('DOWN');
   });
 
   it('probe timeouts never shrink the instance list when all instances are partitioned', () => {
-    const fleet = new Fleet();
-    const servers = fleet.start('web', 'abc');
-    fleet.stopHeartbeats(servers, 200);
-    for (const [i, server] of servers.entries()) {
-      timeOut(fleet, server, 'abc'[i]!);
+    const fleet = startProbed('abc');
+    for (const id of 'abc') {
+      timeOut(fleet, id);
       fleet.advance(400);
-    }
-    expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
-  });
-
-  it('health probe timeouts on all instances never shrink the instance list, even if each instance sends a heartbeat first', () => {
-    const fleet = new Fleet();
-    const servers = fleet.start('web', 'abc');
-    fleet.stopHeartbeats(servers, 200);
-    for (const [i, server] of servers.entries()) {
-      server.submit({ type: 'touch', number: 1_000 });
-      fleet.advance(300);
-      timeOut(fleet, server, 'abc'[i]!);
-      fleet.advance(200);
     }
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });

@@ -106,7 +106,8 @@ export class SuspectChecker {
   #checkCause({ path, source, timeoutCommit: { body, revision } }: ObservedSuspect): void {
     this.#count(`suspects: ${source} timeout`);
     const cause = body?.kind === 'expireSession' ? body.cause : body?.kind;
-    if (cause !== 'expiry' && cause !== 'reportTimeout' && cause !== 'expireCheck')
+    const isProbeTimeout = body?.kind === 'reportCheck' && body.result.timedOut === true;
+    if (cause !== 'expiry' && cause !== 'expireCheck' && !isProbeTimeout)
       this.#reportViolation(
         `M1: ${path} became a suspect at ${revision} by ${cause}, not by a timeout`,
       );

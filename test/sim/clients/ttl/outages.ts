@@ -8,8 +8,9 @@ import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js
 import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import type { Fleet, SimCluster, SimProgram } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
+import { ProbedServer } from '../managed/probed-server.js';
 import { type CallMember, createMemberCaller } from './member-calls.js';
-import { INTERNAL_CALLER, type MemberCall, TtlServer, type TtlServerOptions } from './server.js';
+import { INTERNAL_CALLER, TtlServer } from './server.js';
 
 const TTL_MS = 2_000;
 /** The faults last 6 s, and a stable leader follows for as long. */
@@ -23,14 +24,16 @@ const OUTAGE_MS = TTL_MS + 1_100;
 const STAGGER_MS = 500;
 const SETTINGS_RETRY_MS = 400;
 
-export function createOutageFleet(cluster: SimCluster): Fleet {
+/** With `isProbed`, the instances are managed and their probes time out, rather than their sessions. */
+export function createOutageFleet(cluster: SimCluster, isProbed: boolean): Fleet {
   const callMember = createMemberCaller(cluster);
   let services = 0;
   return {
     name: 'outages',
     paths: [],
     checks: [],
-    create: (name, random) => new Service({ cluster, name, random, callMember }, services++),
+    create: (name, random) =>
+      new Service({ cluster, name, random, callMember, isProbed }, services++),
   };
 }
 
@@ -39,6 +42,7 @@ interface ServiceDeps {
   readonly name: string;
   readonly random: SeededRandom;
   readonly callMember: CallMember;
+  readonly isProbed: boolean;
 }
 
 class Service implements SimProgram {
@@ -50,16 +54,15 @@ class Service implements SimProgram {
    * meant to expire under a new leader.
    */
   readonly #isOutageAfterFaults: boolean;
-  readonly #servers: readonly TtlServer[];
+  readonly #servers: readonly Pick<SimProgram, 'start' | 'die'>[];
 
   constructor(deps: ServiceDeps, index: number) {
-    const { cluster, name, random, callMember } = deps;
+    const { cluster, name, random, callMember, isProbed } = deps;
     this.name = name;
     this.#deps = deps;
     const size = random.pick([2, 2, 3, 3, 3, 4]);
     const cutOffCount = random.pick([size, size, size, size - 1]);
-    const isProbed = random.below(4) === 0;
-    this.#isOutageAfterFaults = !isProbed && random.below(3) > 0;
+    this.#isOutageAfterFaults = random.below(3) > 0;
     const afterMs = this.#isOutageAfterFaults
       ? STABLE_FROM_MS + random.below(500)
       : 1_000 + random.below(5_000);
@@ -69,15 +72,11 @@ class Service implements SimProgram {
       const untilMs = i < returningCount ? fromMs + OUTAGE_MS : Number.POSITIVE_INFINITY;
       const isCutOff = () =>
         i < cutOffCount && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
-      const options: TtlServerOptions = {
-        service: name,
-        address: `10.1.${index}.${i + 1}`,
-        ttlMs: TTL_MS,
-        isSteady: true,
-        isCutOff,
-        ...(isProbed && { probe: (call: MemberCall) => callMember(random, call) }),
-      };
-      return new TtlServer(cluster, `${name}-${i}`, random, options);
+      const id = `${name}-${i}`;
+      const options = { service: name, address: `10.1.${index}.${i + 1}`, ttlMs: TTL_MS, isCutOff };
+      return isProbed
+        ? new ProbedServer({ cluster, random, callMember }, { ...options, id })
+        : new TtlServer(cluster, id, random, { ...options, isSteady: true });
     });
   }
 

@@ -3,14 +3,10 @@
  * each time, as a script would.
  */
 import type { CallContext } from '../../../../src/api/fault-isolation.js';
-import { type LocalClient, withLocalClient } from '../../../../src/api/local-client.js';
-import { expectOutcome, expectQueryResult } from '../../../../src/api/operation.js';
-import { decodeSpec, instancePath } from '../../../../src/codec/instance.js';
+import { instancePath } from '../../../../src/codec/instance.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
-import type { ReportTimeout } from '../../../../src/model/command.js';
-import { isRollcallError, RollcallError } from '../../../../src/model/errors.js';
-import { isHealthy } from '../../../../src/model/instance.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import { createProcessTime } from '../../clock.js';
@@ -35,15 +31,13 @@ export const INTERNAL_CALLER = {
 
 export type MemberCall = (context: CallContext, boot: Boot) => Promise<void>;
 
-export interface TtlServerOptions {
+interface TtlServerOptions {
   readonly service: string;
   readonly address: string;
   readonly ttlMs: number;
   /** If true, the server never changes its port and never deregisters. */
   readonly isSteady: boolean;
   isCutOff(): boolean;
-  /** While it is cut off, a member renews its session and reports that its probes time out. */
-  probe?(call: MemberCall): void;
 }
 
 export class TtlServer implements SimProgram {
@@ -82,7 +76,7 @@ export class TtlServer implements SimProgram {
   }
 
   start(): void {
-    const tick = (): void => void (this.#options.isCutOff() ? this.#probe() : this.#tick());
+    const tick = (): void => void (this.#options.isCutOff() || this.#tick());
     this.#process.run(tick);
     this.#process.every(this.#options.ttlMs / 3, tick);
   }
@@ -146,21 +140,6 @@ export class TtlServer implements SimProgram {
     );
   }
 
-  #probe(): void {
-    const { service, ttlMs, probe } = this.#options;
-    const { history, world } = this.#cluster;
-    const sentMs = world.nowMs();
-    const path = instancePath(service, this.name);
-    probe?.(async (context, { member }) => {
-      // A member probes only registered instances. Otherwise it would renew an unrecorded session.
-      if (member.core.tree.get(path) === undefined) return;
-      const body = { kind: 'reportTimeout', service, id: this.name, timeoutMs: ttlMs } as const;
-      await withLocalClient(context, INTERNAL_CALLER, (client) => reportTimeout(client, body));
-      const node = member.core.tree.get(path);
-      if (node !== undefined) this.#recordHeartbeat(node.stat.incarnation, sentMs, history);
-    });
-  }
-
   async #deregister(channel: SimChannel): Promise<void> {
     for (const session of this.#sessions.values()) session.recordCloseRequest();
     this.#isDeregistering = true;
@@ -200,20 +179,4 @@ export class TtlServer implements SimProgram {
 
 function noStream(): StreamTap {
   throw new Error('a server with a TTL registration never opens a stream');
-}
-
-/** Renews a TTL registration in its own session, and reports the timeout if it is still healthy. */
-async function reportTimeout(client: LocalClient, body: ReportTimeout): Promise<void> {
-  const { service, id } = body;
-  const { claim } = expectQueryResult(
-    await client.read({ type: 'ttlClaim', service, id }),
-    'ttlClaim',
-  );
-  if (claim === undefined) throw new RollcallError('NO_NODE', `${service}/${id}`);
-  const response = await client.send({ type: 'shareSession', secretHash: claim.session.name });
-  if (expectOutcome(response, 'attached').session !== claim.session.id)
-    throw new RollcallError('SESSION_EXPIRED', 'the registration has just expired');
-  if (isHealthy(decodeSpec(service, id, claim.node.data)!))
-    await client.write(body, claim.session.lastSeq + 1);
-  else await client.touch();
 }

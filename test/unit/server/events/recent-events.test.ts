@@ -13,6 +13,7 @@ import {
   TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../../../../src/server/limits.js';
 import { Driver, register, remove, START_TIME_MS } from '../../../support/state/driver.js';
+import { managed, report, TCP_PROBE, ttlCheck } from '../../../support/state/managed.js';
 
 class EventsFixture {
   readonly driver = new Driver();
@@ -214,11 +215,9 @@ test('a timed-out instance that is still listed and registers again is reported 
 });
 
 test('an instance whose health probe timed out produces one suspect event, and no second one when it is later unlisted', () => {
-  const { driver, session, apply, counts } = setUpWithSession();
-  apply(
-    { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 10_000 },
-    { session, epoch: 1 },
-  );
+  const { driver, apply, counts } = setUpWithSession();
+  driver.apply(managed('a', { checks: [ttlCheck('x', { probe: TCP_PROBE })] }));
+  apply(report('x', 'critical', { timedOut: true }));
   const { revision } = driver.tree;
   apply({ kind: 'updateSuspect', path: '/services/web/a', revision, action: 'unlist' });
   expect(driver.tree.members.suspects('/services/web')).toMatchObject([{ isListed: false }]);
