@@ -14,12 +14,14 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../http-common/compat-api.js';
+import { encodeInSlices } from '../http-common/response-body-cache.js';
 import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
-import { jsonResponse } from './catalog-endpoints.js';
+import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
 import { toAgentChecks, toNodeMaintenanceCheck } from './check-entries.js';
-import { parseFilter, rejectFilter } from './filter/filter.js';
+import { type Filter, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
 import { DATACENTER, toConsulService } from './json-entries.js';
+import { selectLazily } from './list-responses.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';
@@ -34,21 +36,39 @@ function toAgentService(instance: Instance) {
   return { ...service, Datacenter: DATACENTER };
 }
 
-const listServices: Handler = async ({ query }, agent) => {
+const listServices: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, SERVICE_SELECTORS);
-  const services = (await agent.list()).map(toAgentService).filter((item) => filter.matches(item));
-  return jsonResponse(toSortedObject(services.map((service) => [service.ID, service])));
+  const services = (await agent.list()).map(toAgentService);
+  const body = await encodeInSlices(
+    serializeMap(services, filter, ({ ID }) => ID),
+    time,
+  );
+  return { headers: JSON_TYPE, body };
 };
 
-const listChecks: Handler = async ({ query }, agent) => {
+const listChecks: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, CHECK_SELECTORS);
   const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
   const checks = [
     ...instances.flatMap(toAgentChecks),
     ...(reason === undefined ? [] : [toNodeMaintenanceCheck(agent.machine.address, reason)]),
-  ].filter((check) => filter.matches(check));
-  return jsonResponse(toSortedObject(checks.map((check) => [check.CheckID, check])));
+  ];
+  const body = await encodeInSlices(
+    serializeMap(checks, filter, ({ CheckID }) => CheckID),
+    time,
+  );
+  return { headers: JSON_TYPE, body };
 };
+
+/** Serializes the entries that match the filter as one object. */
+function* serializeMap<Entry extends object>(
+  entries: readonly Entry[],
+  filter: Filter,
+  getKey: (entry: Entry) => string,
+) {
+  const matching = yield* selectLazily(entries, (entry) => filter.matches(entry), filter);
+  yield `${JSON.stringify(toSortedObject(matching.map((entry) => [getKey(entry), entry])))}\n`;
+}
 
 /** Go encodes a map with its keys in order. */
 function toSortedObject(entries: readonly (readonly [string, unknown])[]): object {

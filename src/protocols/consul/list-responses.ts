@@ -12,6 +12,7 @@ import type { Instance } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import { type ConsulCheck, isPassing, toConsulChecks } from './check-entries.js';
+import type { Filter } from './filter/filter.js';
 import {
   type ListedInstance,
   toCatalogEntry,
@@ -119,12 +120,25 @@ const lowerCaseTags = memoizeWeak((instance: Instance) =>
   toConsulTags(instance).map((tag) => tag.toLowerCase()),
 );
 
-/** Yields an empty piece for each item, and returns the items that pass the test. */
-function* selectLazily<Item>(items: Iterable<Item>, test: (item: Item) => boolean) {
+/**
+ * Returns the empty pieces to yield for an examined entry: one for each comparison of the filter, so
+ * that a long filter over large entries does not block the event loop.
+ */
+const getEmptyPieces = memoizeWeak(({ comparisons }: Filter): readonly string[] =>
+  Array(Math.max(1, comparisons)).fill(''),
+);
+
+/** Yields empty pieces for each item, and returns those that pass the test, which runs `filter`. */
+export function* selectLazily<Item>(
+  items: Iterable<Item>,
+  test: (item: Item) => boolean,
+  filter?: Filter,
+) {
+  const pieces = filter === undefined ? [''] : getEmptyPieces(filter);
   const selected: Item[] = [];
   for (const item of items) {
     if (test(item)) selected.push(item);
-    yield '';
+    yield* pieces;
   }
   return selected;
 }
@@ -150,10 +164,10 @@ function* serializeService({ instances, settings }: Service, query: ServiceQuery
     hasNodeMeta(instance, query) &&
     (!hasFilter || filter.matchesIgnoring(getEntry(instance), ROUTED_FIELDS));
   const selectsAll = !hasFilter && tags.length + nodeMeta.length === 0;
-  const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected);
+  const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected, filter);
   const routed = routeInstances(selected, parseSplit(settings));
   const matching = hasFilter
-    ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)))
+    ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)), filter)
     : routed;
   yield* jsonArray(passingOnly ? matching.filter(isPassing) : matching, getText);
 }
@@ -197,7 +211,7 @@ function* serializeChecks(
       if (check.ServiceID === '') nodesInMaintenance.add(check.Node);
       if (isListed(check) && query.filter.matches(check)) checks.push(check);
     }
-    yield '';
+    yield* getEmptyPieces(query.filter);
   }
   yield* jsonArray(checks, getCheckText);
 }
@@ -218,7 +232,7 @@ export function servicesBody({ services }: Catalog, query: Selection, time: Cloc
           tags ??= new Set();
           for (const tag of toConsulTags(instance)) tags.add(tag);
         }
-        yield '';
+        yield* getEmptyPieces(filter);
       }
       if (tags === undefined) continue;
       yield `${separator}${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
@@ -243,7 +257,7 @@ export function nodesBody({ services }: Catalog, query: Selection, time: Clock):
     for (const name of [...instanceByNode.keys()].sort()) {
       const node = toConsulNode(instanceByNode.get(name)!);
       if (query.filter.matches(node)) nodes.push(node);
-      yield '';
+      yield* getEmptyPieces(query.filter);
     }
     yield* jsonArray(nodes, (node) => JSON.stringify(node));
   }
@@ -266,8 +280,10 @@ export function nodeBody(
       yield format === 'map' ? 'null\n' : '{"Node":null,"Services":null}\n';
       return;
     }
-    const matching = yield* selectLazily(instances, (instance) =>
-      filter.matches(toConsulService(instance)),
+    const matching = yield* selectLazily(
+      instances,
+      (instance) => filter.matches(toConsulService(instance)),
+      filter,
     );
     const ids = new Set<string>();
     const serializeEntry = (instance: ListedInstance) => {

@@ -1,5 +1,7 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../src/model/limits.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;
@@ -73,4 +75,31 @@ test('filtered and unfiltered blocking queries each get their own list at the sa
     [revision, 1],
     [revision, 2],
   ]);
+});
+
+test.each([
+  ['health/service/large', 'Service.ID'],
+  ['health/state/any', 'ServiceID'],
+  ['catalog/services', 'ServiceID'],
+  ['catalog/nodes', 'Node'],
+  ['catalog/node/127.0.0.1', 'ID'],
+  ['agent/services', 'ID'],
+  ['agent/checks', 'ServiceID'],
+])('%s lets the event loop run after each entry of a long filter', async (path, selector) => {
+  const time = new FastForwardClock();
+  const member = await ConsulHarness.start({ time });
+  onTestFinished(() => member.stop());
+  const entries = 10;
+  for (let i = 0; i < entries; i++) {
+    const Address = path === 'catalog/nodes' ? `10.0.0.${i}` : '';
+    const service = { ID: `s${i}`, Name: 'large', Address, Port: 1, Check: { TTL: '1h' } };
+    await member.put('agent/service/register', service);
+  }
+  const defer = vi.spyOn(time, 'defer');
+  const filter = Array(2 * HTTP_INSTANCES_AT_ONCE_MAX)
+    .fill(`${selector} == x`)
+    .join(' or ');
+  const response = await member.request(`/v1/${path}?${new URLSearchParams({ filter })}`);
+  expect(response.status).toBe(200);
+  expect(defer.mock.calls.length).toBeGreaterThanOrEqual(2 * entries);
 });

@@ -11,6 +11,8 @@ type Predicate = (value: unknown) => boolean;
 export interface Filter {
   /** The same for filters that differ only in spacing and quoting. Empty if there is no filter. */
   readonly key: string;
+  /** The number of comparisons, each of which may read a whole entry. */
+  readonly comparisons: number;
   matches(entry: object): boolean;
   /** Like `matches`, but skips the top-level `and` terms that select one of the given fields. */
   matchesIgnoring(entry: object, fields: readonly string[]): boolean;
@@ -37,6 +39,7 @@ export function parseFilter(query: URLSearchParams, selectors: FieldType): Filte
   }));
   return {
     key: expressions.length === 0 ? '' : JSON.stringify(expressions),
+    comparisons: terms.reduce((sum, { selected }) => sum + selected.length, 0),
     matches: (entry) => terms.every(({ test }) => test(entry)),
     matchesIgnoring: (entry, fields) =>
       terms.every(
@@ -114,6 +117,7 @@ function compileOperator(comparison: Comparison, type: FieldType): Predicate {
     if (type === 'string' && operator === 'empty') return (value) => !value;
     if (type === 'string') return (value) => String(value ?? zero).includes(operand);
   } else if (type.kind !== 'struct') {
+    if (operator === 'empty' && type.kind === 'list') return (value) => toList(value).length === 0;
     if (operator === 'empty') return (value) => Object.keys(value ?? {}).length === 0;
     if (operator === 'contains' && type.kind === 'map')
       return (value) => getOwn(value, operand) !== undefined;
