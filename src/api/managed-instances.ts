@@ -100,6 +100,16 @@ export class ManagedInstances {
     });
   }
 
+  /** Deregisters one registration. Rejects with REPLACED if the instance has registered again. */
+  async deregisterIncarnation(
+    { service, id, incarnation }: InstanceRef & Pick<Instance, 'incarnation'>,
+    caller: HostCaller,
+  ): Promise<void> {
+    await withLocalClient(this.#context, caller, (client) =>
+      client.write({ kind: 'deregister', service, id, incarnation, ...NO_AUTHOR }, 0),
+    );
+  }
+
   /** Adds a check, or replaces the definition of the check with this id. */
   putCheck({ service, id }: InstanceRef, check: CheckSpec, caller: HostCaller): Promise<void> {
     return this.#submit({ kind: 'putCheck', service, id, incarnation: NO_INDEX, check }, caller);

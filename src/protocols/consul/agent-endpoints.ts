@@ -34,11 +34,6 @@ const registerService: Handler = async (request, agent, { allowlist }) => {
   await agent.register(service, checks, replaceParam === '' || replaceParam === 'true');
 };
 
-const deregisterService: Handler = async ({ pathParams }, agent) => {
-  const instance = await agent.findService(pathParams.id!);
-  if (instance !== undefined) await agent.deregister(instance);
-};
-
 const registerCheck: Handler = async (request, agent, { allowlist }) => {
   const body = parseBody(AGENT_CHECK, await request.text());
   agent.requireNamespace(body);
@@ -116,7 +111,7 @@ const setServiceMaintenance: Handler = async ({ pathParams, query }, agent) => {
 /** As in Consul, an ID at the end of a path may contain unescaped slashes. */
 const HANDLERS: Readonly<Record<string, Handler>> = {
   'service/register': registerService,
-  'service/deregister/:id{.+}': deregisterService,
+  'service/deregister/:id{.+}': ({ pathParams }, agent) => agent.deregisterService(pathParams.id!),
   'service/maintenance/:id{.+}': setServiceMaintenance,
   maintenance: ({ query }, agent) => agent.setMaintenance(parseMaintenanceReason(query)),
   'check/register': registerCheck,

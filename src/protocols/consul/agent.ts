@@ -15,13 +15,19 @@ import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../
 import type { CompatDeps, CompatRequest } from '../http-common/compat-api.js';
 import { toConsulServiceId } from './json-entries.js';
 import {
+  type Candidate,
   findDisplacedHolders,
   findForwardedClient,
-  findReplaced,
+  findPrevious,
+  findSuperseded,
   hasExpired,
+  isForwardedFromElsewhere,
+  isSameService,
   type Machine,
+  rejectUntrustedProxy,
   requireOneMachine,
   selectOnly,
+  toCandidate,
 } from './machines.js';
 import { toCatalogId } from './metadata.js';
 import { toPrincipal } from './query-options.js';
@@ -44,7 +50,9 @@ export function getLocalAgent(
   const client = findForwardedClient(request.address, forwardedFor, trustedProxies);
   const host = client ?? request.address;
   const address = resolveClientAddress(host, deps.service);
-  return new Agent({ host, address, isIdentified: client !== undefined }, request, deps);
+  const isIdentified = client !== undefined;
+  const isUntrustedProxy = !isIdentified && isForwardedFromElsewhere(host, forwardedFor);
+  return new Agent({ host, address, isIdentified, isUntrustedProxy }, request, deps);
 }
 
 function isSameInstance(first: InstanceRef, second: InstanceRef): boolean {
@@ -93,6 +101,11 @@ export class Agent {
     return this.#instances.find({ host: this.machine.host }, this.#caller);
   }
 
+  /** Like `list`, but only those registered with the client's token or certificate. */
+  async listOwn(): Promise<readonly Instance[]> {
+    return this.#filterOwn(await this.list());
+  }
+
   #listByServiceId(serviceId: string): Promise<readonly Instance[]> {
     const idPrefix = toCatalogId(serviceId, '');
     return this.#instances.find({ host: this.machine.host, idPrefix }, this.#caller);
@@ -132,7 +145,20 @@ export class Agent {
 
   /** Prefers the client's own instances, so that another token cannot make their IDs ambiguous. */
   #select(matches: readonly Instance[], subject: string): Instance | undefined {
-    return selectOnly(this.#filterOwn(matches), subject) ?? selectOnly(matches, subject);
+    const own = this.#filterOwn(matches);
+    const current = exclude(own, findSuperseded(own, this.machine));
+    return selectOnly(current, subject) ?? selectOnly(matches, subject);
+  }
+
+  /** Deregisters the client's superseded instances with the service ID, and returns all others. */
+  async #removeSuperseded(serviceId: string): Promise<readonly Instance[]> {
+    const instances = await this.#listByServiceId(serviceId);
+    const superseded = findSuperseded(this.#filterOwn(instances), this.machine);
+    for (const instance of superseded)
+      await this.#instances.deregisterIncarnation(instance, this.#caller).catch((error) => {
+        if (!isRollcallError(error, 'REPLACED')) ignoreMissing(error);
+      });
+    return exclude(instances, superseded);
   }
 
   async findService(serviceId: string): Promise<Instance | undefined> {
@@ -152,16 +178,16 @@ export class Agent {
   ): Promise<void> {
     const { address } = spec;
     const [sameId, hostReason] = await Promise.all([
-      this.#listByServiceId(serviceId),
+      this.#removeSuperseded(serviceId),
       this.getMaintenance(),
     ]);
     const candidate = { serviceId, address };
-    const { previous, expired } = findReplaced(candidate, this.#filterOwn(sameId), this.machine);
-    const replaced = previous ? [previous, ...expired] : expired;
+    const previous = findPrevious(candidate, this.#filterOwn(sameId), this.machine);
+    const replaced = previous ? [previous] : [];
     if (hostReason !== undefined)
       requireOneMachine([...exclude(await this.list(), replaced), spec], this.machine);
     const removals = await Promise.all(
-      checks.map((check) => this.#planCheckMove(address, check, [spec, ...replaced])),
+      checks.map((check) => this.#planCheckMove(candidate, check)),
     );
     const moved = previous && !isSameInstance(previous, spec) ? previous : undefined;
     const allChecks = moved ? inheritChecks(moved, checks, replaceChecks) : checks;
@@ -175,22 +201,33 @@ export class Agent {
     const reason = replaceChecks ? undefined : maintenance?.reason;
     if (maintenance && (moved || replaceChecks))
       await this.#instances.setMaintenance(spec, reason, this.#caller);
-    for (const instance of exclude(replaced, [spec])) await this.deregister(instance);
+    await this.#removeSuperseded(serviceId);
     for (const remove of removals) await remove();
   }
 
   /**
-   * Returns a function that takes a check ID away from the instances that have it, apart from the
-   * `ignored` ones. One whose TTL has expired is deregistered, because it would otherwise pass.
+   * Returns a function that takes a check ID away from the other services that have it. One whose
+   * TTL has expired is deregistered, because it would otherwise pass.
    */
-  async #planCheckMove(address: string, check: CheckSpec, ignored: readonly InstanceRef[]) {
-    const holders = exclude(this.#filterOwn(await this.#listByCheckId(check.id)), ignored);
-    const live = holders.filter((holder) => !hasExpired(holder));
+  async #planCheckMove(candidate: Candidate, check: CheckSpec) {
+    const { address } = candidate;
+    const holders = this.#filterOwn(await this.#listByCheckId(check.id)).filter(
+      (holder) => !isSameService(candidate, holder, this.machine),
+    );
+    const expired = holders.filter((holder) => hasExpired(holder, check.id));
+    const live = exclude(holders, expired);
     const displaced = findDisplacedHolders({ address, check }, live, this.machine);
     return async () => {
       for (const holder of displaced) await this.removeCheck(holder, check.id);
-      for (const holder of holders.filter(hasExpired)) await this.deregister(holder);
+      for (const holder of expired) await this.deregister(holder);
     };
+  }
+
+  /** Deregisters the service with this ID, if there is one. */
+  async deregisterService(serviceId: string): Promise<void> {
+    const matches = await this.#removeSuperseded(serviceId);
+    const instance = this.#select(matches, `service ID "${serviceId}"`);
+    if (instance !== undefined) await this.deregister(instance);
   }
 
   async deregister(instance: Instance): Promise<void> {
@@ -198,7 +235,7 @@ export class Agent {
   }
 
   async putCheck(instance: Instance, check: CheckSpec): Promise<void> {
-    const removeOthers = await this.#planCheckMove(instance.address, check, [instance]);
+    const removeOthers = await this.#planCheckMove(toCandidate(instance), check);
     await this.#instances.putCheck(this.#toTarget(instance), check, this.#caller);
     await removeOthers();
   }
@@ -222,6 +259,7 @@ export class Agent {
   async setMaintenance(reason: string | undefined): Promise<void> {
     if (reason === undefined)
       return this.#instances.setMaintenance(undefined, reason, this.#caller);
+    rejectUntrustedProxy('node maintenance', this.machine);
     const [instances, earlierReason] = await Promise.all([this.list(), this.getMaintenance()]);
     requireOneMachine(instances, this.machine);
     // As in Consul, the first reason stays.

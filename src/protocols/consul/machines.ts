@@ -7,6 +7,7 @@
 import {
   type IpRange,
   isInRange,
+  isLoopback,
   parseHostPort,
   parseIp,
   unmapIpv4,
@@ -14,6 +15,7 @@ import {
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
+import { toConsulServiceId } from './json-entries.js';
 import { toCatalogId } from './metadata.js';
 
 export interface Machine {
@@ -23,12 +25,26 @@ export interface Machine {
   readonly address: string;
   /** False if `host` is only the source of the connection, and so may be a load balancer. */
   readonly isIdentified: boolean;
+  /** Set if `host` is a proxy that is not trusted, and says that it forwards for another machine. */
+  readonly isUntrustedProxy?: boolean;
 }
 
 /** The parts of a new registration that decide what it replaces. */
-interface Candidate {
+export interface Candidate {
   readonly serviceId: string;
   readonly address: string;
+}
+
+function parseHops(forwardedFor: string): string[] {
+  return forwardedFor.split(',').map((text) => {
+    const hop = text.trim();
+    return unmapIpv4(parseIp(hop) === undefined ? (parseHostPort(hop)?.host ?? hop) : hop);
+  });
+}
+
+/** Returns whether X-Forwarded-For says that the request began on another machine than `source`. */
+export function isForwardedFromElsewhere(source: string, forwardedFor: string): boolean {
+  return parseHops(forwardedFor).some((hop) => hop !== '' && hop !== source && !isLoopback(hop));
 }
 
 /**
@@ -45,10 +61,7 @@ export function findForwardedClient(
     return ip !== undefined && trustedProxies.some((range) => isInRange(ip, range));
   };
   if (forwardedFor === '' || !isTrusted(source)) return undefined;
-  const hops = forwardedFor.split(',').map((text) => {
-    const hop = text.trim();
-    return unmapIpv4(parseIp(hop) === undefined ? (parseHostPort(hop)?.host ?? hop) : hop);
-  });
+  const hops = parseHops(forwardedFor);
   const client = hops.findLast((hop) => !isTrusted(hop)) ?? hops[0]!;
   if (parseIp(client) !== undefined) return client;
   throw invalidArgument(`X-Forwarded-For must list IP addresses, not "${client}"`);
@@ -63,6 +76,18 @@ function isSameMachine(first: string, second: string, machine: Machine): boolean
   return first === second || isOwnAddress(first, machine) || isOwnAddress(second, machine);
 }
 
+export function toCandidate(instance: Instance): Candidate {
+  return { serviceId: toConsulServiceId(instance), address: instance.address };
+}
+
+/** Returns whether the instance is a registration of the candidate's service, under any name. */
+export function isSameService(candidate: Candidate, instance: Instance, machine: Machine): boolean {
+  return (
+    toConsulServiceId(instance) === candidate.serviceId &&
+    isSameMachine(instance.address, candidate.address, machine)
+  );
+}
+
 /**
  * Returns the catalog ID of a service. It depends only on the request, so that machines which
  * register at the same time cannot overwrite each other.
@@ -70,6 +95,15 @@ function isSameMachine(first: string, second: string, machine: Machine): boolean
 export function toInstanceId({ serviceId, address }: Candidate, machine: Machine): string {
   const { host } = machine;
   return toCatalogId(serviceId, isOwnAddress(address, machine) ? host : `${address}@${host}`);
+}
+
+/** Throws if `subject` would apply to a proxy, and so to all the machines behind it. */
+export function rejectUntrustedProxy(subject: string, machine: Machine): void {
+  if (machine.isUntrustedProxy !== true) return;
+  throw new RollcallError(
+    'ID_IN_USE',
+    `${subject} is ambiguous, because ${machine.host} forwarded the request for another machine: if it is a load balancer, list it in --consul-trusted-proxies`,
+  );
 }
 
 function createAmbiguityError(subject: string, addresses: readonly string[]): RollcallError {
@@ -95,34 +129,47 @@ export function selectOnly(matches: readonly Instance[], subject: string): Insta
 
 const getChecks = ({ extension }: Instance) => extension?.health.checks ?? [];
 
-/** Returns whether the heartbeats of the instance have stopped. */
-export function hasExpired(instance: Instance): boolean {
-  return getChecks(instance).some(({ kind, timedOut }) => kind === 'ttl' && timedOut === true);
-}
-
-export interface Replacement {
-  /** The earlier registration of the same machine, whose checks and maintenance mode continue. */
-  readonly previous: Instance | undefined;
-  /** Registrations with other addresses whose TTL has expired. They must not block their ID. */
-  readonly expired: readonly Instance[];
+/** Returns whether the instance has a TTL check with this ID whose heartbeats have stopped. */
+export function hasExpired(instance: Instance, checkId: string): boolean {
+  return getChecks(instance).some(
+    ({ id, kind, timedOut }) => id === checkId && kind === 'ttl' && timedOut === true,
+  );
 }
 
 /**
- * Decides what a registration replaces, given the source's instances with the same service ID. All
- * others stay, because they may belong to other machines.
+ * Returns the earlier registration of the same machine, given the source's instances with the same
+ * service ID. All others stay, because they may belong to other machines.
  */
-export function findReplaced(
+export function findPrevious(
   candidate: Candidate,
   sameId: readonly Instance[],
   machine: Machine,
-): Replacement {
-  const previous =
+): Instance | undefined {
+  if (isOwnAddress(candidate.address, machine))
+    rejectUntrustedProxy(`service "${candidate.serviceId}" without an Address of its own`, machine);
+  return (
     sameId.find(({ address }) => address === candidate.address) ??
     selectOnly(
       sameId.filter(({ address }) => isSameMachine(address, candidate.address, machine)),
       `service ID "${candidate.serviceId}"`,
-    );
-  return { previous, expired: sameId.filter((other) => other !== previous && hasExpired(other)) };
+    )
+  );
+}
+
+/**
+ * Returns the instances whose machine has since registered the same service ID under another name or
+ * address. Such a change takes two writes, so both instances exist for a moment, or longer if the
+ * second write fails. The last registration is never among them, so concurrent requests that remove
+ * them cannot remove each other's.
+ */
+export function findSuperseded(instances: readonly Instance[], machine: Machine): Instance[] {
+  return instances.filter((instance) =>
+    instances.some(
+      (other) =>
+        other.incarnation > instance.incarnation &&
+        isSameService(toCandidate(other), instance, machine),
+    ),
+  );
 }
 
 /**

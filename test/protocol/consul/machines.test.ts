@@ -2,7 +2,9 @@
  * Tests how the Consul agent API tells machines apart. All requests come from one source address,
  * as they do behind a load balancer.
  */
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ManagedInstances } from '../../../src/api/managed-instances.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { mentioning } from '../../support/errors.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
@@ -17,6 +19,7 @@ async function start(trustedProxies?: string) {
   const time = new FastForwardClock();
   const consul = await ConsulHarness.start({
     time,
+    checks: '127.0.0.1',
     settings: { 'trusted-proxies': trustedProxies },
   });
   onTestFinished(() => consul.stop());
@@ -59,11 +62,44 @@ describe('with a trusted proxy', () => {
 });
 
 describe('without a trusted proxy', () => {
-  test('X-Forwarded-For is ignored', async () => {
-    const { register, list } = await start('192.168.0.1');
-    await register({}, A);
+  test('X-Forwarded-For does not select the machine', async () => {
+    const { put, register, list } = await start('192.168.0.1');
+    await register({ Address: A }, A);
+    await put('service/maintenance/web?enable=true', B);
+    expect(await list()).toEqual([`${A} DOWN`]);
+  });
+
+  test('a request that was forwarded for another machine cannot use the source as its machine', async () => {
+    const { put, register, list } = await start();
+    const refusal = { status: 409, body: mentioning('--consul-trusted-proxies', '127.0.0.1') };
+    for (const Address of ['', 'localhost'])
+      expect(await register({ Address }, A)).toMatchObject(refusal);
+    await register({ Address: A }, A);
+    expect(await put('maintenance?enable=true', B)).toMatchObject(refusal);
+    expect(await list()).toEqual([`${A} UP`]);
+  });
+
+  test('a proxy on the machine itself may set X-Forwarded-For', async () => {
+    const { register, list } = await start();
+    await register({}, '::1');
     expect(await list()).toEqual(['127.0.0.1 UP']);
   });
+
+  test.each(['a', 'b'])(
+    'an instance whose TTL has expired stays when another address registers without its TTL check (service ID %s)',
+    async (ID) => {
+      const { time, put, register, list } = await start();
+      const createChecks = (CheckID: string) => [
+        { ...Check, CheckID },
+        { CheckID: 'port', TCP: '127.0.0.1:1', Interval: '1h' },
+      ];
+      await register({ ID: 'a', Address: A, Checks: createChecks('ttl-a') });
+      await time.advance(32_000);
+      expect(await register({ ID, Address: B, Checks: createChecks('ttl-b') })).toMatchObject(OK);
+      expect(await put('check/pass/ttl-a')).toMatchObject(OK);
+      expect(await list()).toEqual([`${A} DOWN`, `${B} DOWN`]);
+    },
+  );
 
   test('concurrent registrations of one ID with three addresses are three instances, and a request by that ID is refused', async () => {
     const { consul, put, register, list } = await start();
@@ -118,4 +154,44 @@ describe('without a trusted proxy', () => {
       expect(await list()).toEqual([`${Address} UP`]);
     }
   });
+});
+
+describe('a service that changes its name', () => {
+  const NAMES = ['a', 'b', 'c'];
+
+  async function listNames(consul: ConsulHarness): Promise<string[]> {
+    const lists = await Promise.all(NAMES.map((name) => consul.client.instances(name)));
+    return lists.flatMap(({ instances }) => instances.map(({ service }) => service));
+  }
+
+  test('has exactly one name after concurrent registrations', async () => {
+    const { consul, put, register } = await start();
+    for (let round = 0; round < 5; round++) {
+      const responses = await Promise.all(NAMES.map((Name) => register({ ID: 'x', Name, Check })));
+      expect(responses).toMatchObject([OK, OK, OK]);
+      expect(await listNames(consul)).toHaveLength(1);
+      expect(await put('check/pass/service:x')).toMatchObject(OK);
+    }
+  });
+
+  test.each([
+    ['service/deregister/x', undefined, []],
+    ['service/register', { ID: 'x', Name: 'a', Port: 1, Check }, ['a']],
+    ['service/register', { ID: 'x', Name: 'b', Port: 1, Check }, ['b']],
+  ])(
+    'is usable if the removal of its old name failed, until %s %j repairs it',
+    async (path, body, names) => {
+      const { consul, put, register } = await start();
+      await register({ ID: 'x', Name: 'a', Check });
+      vi.spyOn(ManagedInstances.prototype, 'deregisterIncarnation').mockRejectedValueOnce(
+        new RollcallError('UNAVAILABLE', 'no leader'),
+      );
+      onTestFinished(() => void vi.restoreAllMocks());
+      expect(await register({ ID: 'x', Name: 'b', Check })).toMatchObject({ status: 500 });
+      expect(await put('check/fail/service:x')).toMatchObject(OK);
+      expect((await consul.client.instances('b')).instances).toMatchObject([{ state: 'DOWN' }]);
+      expect(await put(path, undefined, body)).toMatchObject(OK);
+      expect(await listNames(consul)).toEqual(names);
+    },
+  );
 });
