@@ -73,18 +73,26 @@ const DEREGISTRATION = fields({ ...NODE_FIELDS, ServiceID: TEXT, CheckID: TEXT }
 type Registration = v.InferOutput<typeof REGISTRATION>;
 type Node = NonNullable<ConsulServiceData['node']>;
 
-/** The prefix keeps a node apart from the machines of the agent API, whatever its name. */
+/**
+ * The prefix keeps a node apart from the machines of the agent API, whatever its name. As in Consul,
+ * the name ignores case.
+ */
 function getNodeAgent(
   { name, address }: Pick<Node, 'name' | 'address'>,
   request: CompatRequest,
   deps: CompatDeps,
 ): Agent {
   if (name === '') throw invalidArgument('Must provide node: set Node');
-  return new Agent({ host: `node:${name}`, address, isIdentified: true }, request, deps);
+  return new Agent(
+    { host: `node:${name.toLowerCase()}`, address, isIdentified: true },
+    request,
+    deps,
+  );
 }
 
 async function resolveNode(body: Registration, agent: Agent): Promise<Node> {
-  const [sibling] = body.SkipNodeUpdate ? await agent.list() : [];
+  // Any client can name any node, so another token's address for it could divert the traffic.
+  const [sibling] = body.SkipNodeUpdate ? await agent.listOwn() : [];
   const storedNode = sibling && getConsulServiceData(sibling)?.node;
   if (storedNode !== undefined) return storedNode;
   if (body.Address === '') throw invalidArgument('Must provide address: set Address');

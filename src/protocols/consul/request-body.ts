@@ -27,7 +27,11 @@ export const OBJECT = v.custom<Readonly<Record<string, unknown>>>(
   isObject,
   'must be a JSON object',
 );
-export const STRING = v.string('must be a string');
+/** As in Go, an unpaired surrogate becomes U+FFFD. It could not be stored as UTF-8. */
+export const STRING = v.pipe(
+  v.string('must be a string'),
+  v.transform((text) => Buffer.from(text).toString()),
+);
 export const TEXT = v.optional(STRING, '');
 export const FLAG = v.optional(v.boolean('must be true or false'), false);
 

@@ -174,3 +174,16 @@ test("a token cannot take or block the service ID and check ID of another token'
   expect((await admin.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
   expect((await admin.instances('neighbor')).instances).toEqual([]);
 });
+
+test('SkipNodeUpdate does not give a service the node address that another token registered', async () => {
+  const register = (token: string, Service: string, Address: string) =>
+    send('PUT /v1/catalog/register', token, {
+      Node: 'shared',
+      Address,
+      SkipNodeUpdate: true,
+      Service: { Service, Port: 80 },
+    });
+  expect(await register('web', 'web', '10.6.6.6')).toMatchObject({ status: 200 });
+  expect(await register('admin', 'payments', '10.0.0.1')).toMatchObject({ status: 200 });
+  expect((await admin.instances('payments')).instances).toMatchObject([{ address: '10.0.0.1' }]);
+});

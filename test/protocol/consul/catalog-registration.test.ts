@@ -77,3 +77,21 @@ test.each([
   });
   expect(response).toMatchObject({ status: 400, body: mentioning(name) });
 });
+
+test('the name of a node ignores case', async () => {
+  const Service = { Service: 'cased', Port: 1 };
+  for (const Node of ['Rack1', 'RACK1'])
+    await put('register', { Node, Address: '10.0.0.9', Service });
+  expect(await listNodes('cased')).toEqual(['RACK1']);
+  await put('deregister', { Node: 'rack1' });
+  expect(await listNodes('cased')).toEqual([]);
+});
+
+test('an unpaired surrogate becomes the replacement character, as in Go', async () => {
+  const Checks = ['\ud800', '\ud801'].map((CheckID) => ({ CheckID, ServiceID: 'text' }));
+  const Service = { Service: 'text', Port: 1, Tags: ['\ud800'] };
+  await put('register', { Node: 'text', Address: '10.0.0.9', Service, Checks });
+  expect(await getHealth('text')).toMatchObject([
+    { Service: { Tags: ['\ufffd'] }, Checks: [{ CheckID: '\ufffd' }] },
+  ]);
+});
