@@ -7,6 +7,7 @@ import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../support/cli/control-cha
 import { connect } from '../../support/client.js';
 import { ServiceCache } from '../../support/conformance/service-cache.js';
 import { HealthFixture } from '../../support/protocols/native-health.js';
+import { FaultProxy } from '../../support/proxy.js';
 
 const { Catalog } = services;
 const OUTPUT = '503: database unreachable';
@@ -96,14 +97,19 @@ describe('the SDK', () => {
   });
 
   test('after a lost session, an instance with a failing check joins again as DOWN', async () => {
-    await using client = connect(fixture.harness.address);
-    const options = { id: 'a', checks: [PASSING], sessionTimeoutMs: 2_000 };
+    const proxy = await FaultProxy.start({ target: fixture.harness.address });
+    onTestFinished(() => proxy.close());
+    await using client = connect(proxy.address);
+    const options = { id: 'a', checks: [PASSING] };
     const registration = await client.register('lost', ENDPOINT, options);
     await registration.reportCheck(FAILING);
     const { next } = await watch('lost');
+    proxy.refuse();
+    proxy.closeConnections();
     await fixture.harness.advanceUntil(
       async () => (await fixture.client.admin.departures('lost')).length > 0,
     );
+    proxy.heal();
     expect(await next()).toMatchObject({ type: 'leave' });
     expect(await next()).toMatchObject({
       type: 'join',
