@@ -4,7 +4,6 @@
  * and of the time to the last response, and Rollcall's longest event-loop stall. Linux only.
  * Usage: npm run build && node test/bench/consul-blocking.mjs CONSUL_BINARY [--rounds N] [--no-gzip]
  */
-import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +11,7 @@ import { parseArgs } from 'node:util';
 import { MEMBER_ENVIRONMENT } from '../../dist/cli/member/process-tuning.js';
 import { root } from '../../scripts/staleness.mjs';
 import { endEverything, endOnSignals, freePorts, makeTempDir, start, until } from './processes.mjs';
+import { spawnConsul } from './systems/consul.mjs';
 import { takeLongestPauseMs } from './systems/rollcall.mjs';
 import { cpuSeconds } from './usage.mjs';
 
@@ -60,24 +60,6 @@ async function startRollcall() {
   const env = { ...process.env, ...MEMBER_ENVIRONMENT };
   const child = start(process.execPath, [main, 'serve', ...args], { env });
   return { child, port, takeStallMs: () => takeLongestPauseMs({ http: `127.0.0.1:${http}` }) };
-}
-
-async function startConsul(binary) {
-  const [port, server, serf] = await freePorts(3);
-  const dir = makeTempDir();
-  const config = {
-    server: true,
-    bootstrap_expect: 1,
-    data_dir: join(dir, 'data'),
-    bind_addr: '127.0.0.1',
-    disable_update_check: true,
-    ports: { http: port, server, serf_lan: serf, serf_wan: -1, dns: -1, grpc: -1 },
-    performance: { raft_multiplier: 1 },
-    limits: { http_max_conns_per_client: 4 * QUERIES },
-  };
-  const file = join(dir, 'consul.json');
-  writeFileSync(file, JSON.stringify(config));
-  return { child: start(binary, ['agent', `-config-file=${file}`]), port };
 }
 
 function register(port, n) {
@@ -141,7 +123,7 @@ async function measure(server) {
 if (positionals.length !== 1) throw new Error('pass the path of a Consul binary');
 endOnSignals();
 const rollcall = await measure(await startRollcall());
-const consul = await measure(await startConsul(positionals[0]));
+const consul = await measure(await spawnConsul(makeTempDir(), positionals[0]));
 const ratio = rollcall.cpuMs / consul.cpuMs;
 console.table({ rollcall, consul });
 console.log(`CPU time: ${ratio.toFixed(3)} × Consul's (goal: at most ${CPU_RATIO_MAX})`);

@@ -13,14 +13,23 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
 
   --rounds N          measurements per case, interleaved (default: 3)
   --beside NAME       also measure this system, with the same generators and rounds: ${PEERS.join(', ')}
+  --baseline DIR      also measure the build in another checkout, such as an earlier commit
   --compare           compare with all other systems; a full run updates docs/reference/performance.md
   --case TEXT         run only cases whose label contains TEXT
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
-  --sessions N        number of sessions for zk-idle and sdk-idle (9000)
-  --namespaces        run those clients in network namespaces, like remote hosts (Linux, root)
-  --kills N           kills per round in failover (default: 5)
+  --sessions N        number of sessions for zk-idle (9000)
+  --clients N         clients with one instance each in fleet (2000)
+  --per-client N      instances of each of 100 clients in fleet (1000)
+  --settle-seconds N  pause before each measurement in fleet (8)
+  --replaced N        instances that deploy replaces (1000)
+  --deploy-seconds N  time in which deploy replaces them (60)
+  --subscribers N     subscribers in deploy and catalog (1000)
+  --instances N,N     numbers of instances for million (1000,10000,100000,1000000)
+  --registered N      registered clients in member-crash (15000)
+  --namespaces        run clients with sessions in network namespaces, like remote hosts (Linux, root)
+  --kills N           kills per round in failover, member-crash and removal (default: 5)
   --changes N         changes per round in fanout and zk-fanout (default: 100)
   --apart MS          add this one-way latency between members
   --quick             smoke test with minimal sizes; the results are meaningless
@@ -32,18 +41,32 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --node WHICH        Node.js version or /path/to/node; published results use 24
 `;
 
+/** The flags that override a setting, which has the flag's name in camel case, with their parsers. */
+const SETTING_FLAGS = {
+  seconds: parsePositiveNumber,
+  watchers: parseNumberList,
+  nodes: parseNumberList,
+  sessions: parsePositiveNumber,
+  clients: parsePositiveNumber,
+  'per-client': parsePositiveNumber,
+  'settle-seconds': parsePositiveNumber,
+  replaced: parsePositiveNumber,
+  'deploy-seconds': parsePositiveNumber,
+  subscribers: parsePositiveNumber,
+  instances: parseNumberList,
+  registered: parsePositiveNumber,
+  kills: parsePositiveNumber,
+  changes: parsePositiveNumber,
+};
+
 const OPTIONS = {
+  ...Object.fromEntries(Object.keys(SETTING_FLAGS).map((name) => [name, { type: 'string' }])),
+  baseline: { type: 'string' },
   rounds: { type: 'string' },
   beside: { type: 'string', multiple: true },
   compare: { type: 'boolean', default: false },
   case: { type: 'string' },
-  seconds: { type: 'string' },
-  watchers: { type: 'string' },
-  nodes: { type: 'string' },
-  sessions: { type: 'string' },
   namespaces: { type: 'boolean', default: false },
-  kills: { type: 'string' },
-  changes: { type: 'string' },
   apart: { type: 'string' },
   quick: { type: 'boolean', default: false },
   json: { type: 'string' },
@@ -67,25 +90,24 @@ export function parseOptions(args) {
   const values = flagValues.compare
     ? { ...compareDefaults(flagValues, positionals), ...flagValues }
     : flagValues;
-  const { seconds, watchers, nodes, sessions, kills, changes, quick, dir, namespaces } = values;
+  const { quick, dir, namespaces } = values;
   return {
     ...values,
     workloads: selectWorkloads(positionals, values.compare ? COMPARABLE : WORKLOADS),
     beside: (values.beside ?? []).map((name) => requireOneOf(name, PEERS)),
     apart: parsePositiveNumber('apart', values.apart),
     rounds: parsePositiveNumber('rounds', values.rounds) ?? (quick || values.profile ? 1 : 3),
-    settings: settingsFor({
-      quick,
-      dir,
-      namespaces,
-      seconds: parsePositiveNumber('seconds', seconds),
-      watchers: parseNumberList('watchers', watchers),
-      nodes: parseNumberList('nodes', nodes),
-      sessions: parsePositiveNumber('sessions', sessions),
-      kills: parsePositiveNumber('kills', kills),
-      changes: parsePositiveNumber('changes', changes),
-    }),
+    settings: settingsFor({ quick, dir, namespaces, ...parseSettings(values) }),
   };
+}
+
+function parseSettings(values) {
+  const toCamelCase = (name) => name.replace(/-(.)/g, (_, letter) => letter.toUpperCase());
+  const entries = Object.entries(SETTING_FLAGS).map(([name, parse]) => [
+    toCamelCase(name),
+    parse(name, values[name]),
+  ]);
+  return Object.fromEntries(entries);
 }
 
 /**
@@ -105,16 +127,7 @@ function compareDefaults({ case: text, quick, apart }, names) {
 /** Returns the command line that reproduces the run, without machine-specific file names. */
 export function commandOf({ workloads, rounds, beside, ...values }) {
   const names = workloads.length < WORKLOADS.length ? workloads.map(({ name }) => name) : [];
-  const reproducedFlags = [
-    'case',
-    'seconds',
-    'watchers',
-    'nodes',
-    'sessions',
-    'kills',
-    'changes',
-    'apart',
-  ];
+  const reproducedFlags = ['case', ...Object.keys(SETTING_FLAGS), 'apart'];
   const flags = reproducedFlags.flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}`, quoteIfNeeded(values[name])],
   );

@@ -86,6 +86,7 @@ function describeSpread(summary) {
 }
 
 function describeNumber(value) {
+  if (value === 0) return '0';
   if (value >= 10_000) return `${(value / 1000).toFixed(1)} k`;
   if (value >= 100) return value.toFixed(0);
   return value.toFixed(value >= 10 ? 1 : 2);

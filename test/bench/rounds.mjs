@@ -1,13 +1,13 @@
 /**
  * Runs the benchmark rounds. Each system is started fresh for each workload of each round and runs
  * alone on the machine. The order of the systems alternates between rounds, so that drift in
- * machine performance affects all equally. A workload with `isCold` gets a fresh system per case,
- * because one case would warm up the next.
+ * machine performance affects all equally. A workload with `isCold` gets a fresh system per
+ * measurement, because one would warm up the next.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeProfile, readProfile } from './profile.mjs';
-import { PEERS, startSystem } from './systems/index.mjs';
+import { BASELINE, PEERS, startSystem } from './systems/index.mjs';
 import { metered } from './usage.mjs';
 
 /** Returns one sample per case, system and round: `{ workload, case, system, values, … }`. */
@@ -15,10 +15,10 @@ export async function runRounds(options, { progress, print }) {
   const samples = [];
   for (let round = 0; round < options.rounds; round++) {
     for (const workload of options.workloads) {
-      for (const name of selectSystems(workload, options.beside, round)) {
+      for (const name of selectSystems(workload, options, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
         const allCases = selectCases({ name, workload, options });
-        for (const cases of workload.isCold ? allCases.map((benchCase) => [benchCase]) : [allCases])
+        for (const cases of workload.isCold ? groupByMeasurement(allCases) : [allCases])
           samples.push(
             ...(await runSystem({ name, workload, cases, round, options, progress, print })),
           );
@@ -28,8 +28,19 @@ export async function runRounds(options, { progress, print }) {
   return samples;
 }
 
-function selectSystems({ systems }, beside, round) {
+/** Groups the cases that report figures of the same measurement (see `sharedCases`). */
+function groupByMeasurement(cases) {
+  const groups = new Map();
+  for (const benchCase of cases) {
+    const key = benchCase.measure ?? benchCase;
+    groups.set(key, [...(groups.get(key) ?? []), benchCase]);
+  }
+  return [...groups.values()];
+}
+
+function selectSystems({ systems }, { beside, baseline }, round) {
   const selected = systems.filter((name, i) => i === 0 || beside.includes(name));
+  if (baseline !== undefined && selected.includes('rollcall')) selected.push(BASELINE);
   return round % 2 === 0 ? selected : selected.reverse();
 }
 
@@ -39,11 +50,13 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   let samples = [];
   let system;
   try {
-    system = await startSystem(name, { dir: options.dir, profile, apart: options.apart });
+    const { dir, apart, baseline } = options;
+    const { listeners } = workload;
+    system = await startSystem(name, { dir, profile, apart, baseline, listeners });
     await workload.prepare?.(system, options.settings);
     for (const [i, benchCase] of cases.entries()) {
       samples.push(
-        await runCase({ system, benchCase, caseId: i, workload, round, options, progress }),
+        await runCase({ name, system, benchCase, caseId: i, workload, round, options, progress }),
       );
     }
   } catch (error) {
@@ -72,9 +85,10 @@ function printProfiles(samples, { dir, prefix }, print) {
  * Returns the workload's cases for a system. A case may support fewer systems than its workload.
  */
 function selectCases({ name, workload, options }) {
+  const product = name === BASELINE ? 'rollcall' : name;
   return workload
     .cases(options.settings)
-    .filter(({ systems }) => systems === undefined || systems.includes(name))
+    .filter(({ systems }) => systems === undefined || systems.includes(product))
     .filter(({ label }) => options.case === undefined || label.includes(options.case));
 }
 
@@ -94,9 +108,9 @@ function failedSample(head, error) {
   return { ...head, values: [], details: {}, costs: [], notes: [`failed: ${error.message}`] };
 }
 
-async function runCase({ system, benchCase, caseId, workload, round, options, progress }) {
+async function runCase({ name, system, benchCase, caseId, workload, round, options, progress }) {
   const { label, unit } = benchCase;
-  const head = sampleHead({ benchCase, workload, name: system.name, round });
+  const head = sampleHead({ benchCase, workload, name, round });
   const measure = (work) => metered(() => system.members, work);
   const context = { system, settings: options.settings, caseId, progress, metered: measure };
   try {

@@ -17,6 +17,14 @@ const FULL = {
   services: 100,
   subscribers: 1000,
   followed: 1000,
+  /** Time for the members to finish what a start or a load left behind, such as garbage. */
+  settleSeconds: 8,
+  clients: 2000,
+  perClient: 1000,
+  replaced: 1000,
+  deploySeconds: 60,
+  instances: [1000, 10_000, 100_000, 1_000_000],
+  registered: 15_000,
 };
 
 /** Settings for `--quick`. They only show that everything runs; the results are meaningless. */
@@ -34,6 +42,13 @@ const QUICK = {
   services: 5,
   subscribers: 20,
   followed: 20,
+  settleSeconds: 0.3,
+  clients: 10,
+  perClient: 2,
+  replaced: 20,
+  deploySeconds: 1,
+  instances: [1000],
+  registered: 30,
 };
 
 export function settingsFor({ quick, ...overrides }) {

@@ -81,3 +81,20 @@ function takePauses(members) {
 function difference(after, before) {
   return after === undefined || before === undefined ? undefined : after - before;
 }
+
+const total = (values) => values.reduce((sum, value) => sum + value, 0);
+
+/** Returns the CPU time of all members in a result of `metered`. */
+export function totalCpuSeconds({ costs }) {
+  return total(costs.map((cost) => cost.cpuSeconds));
+}
+
+/** Returns the CPU use of all members in a result of `metered`, in percent of one core. */
+export function cpuPercent(result) {
+  return (totalCpuSeconds(result) / result.seconds) * 100;
+}
+
+/** Returns the resident memory of all members at the end of a result of `metered`. */
+export function totalResidentMb({ costs }) {
+  return total(costs.map((cost) => cost.residentMb));
+}

@@ -1,30 +1,95 @@
 /**
- * Load generator of SDK clients that register. Each has one session, with one instance in every
- * service.
+ * Load generator of clients that register instances and then stay connected. Each has its own
+ * connection and a session (etcd: a lease) of 10 s, with its library's default heartbeats.
  */
-import { connect } from '../../../dist/client/index.js';
 import { ownCpu, serveSteps } from './generator.mjs';
 
-const PORT = 8000;
-const TIMEOUT_MS = 120_000;
+/** Number of clients that connect and register at the same time. */
+const CONCURRENCY = 16;
+/** Number of registrations that each client has in flight. */
+const BATCH_SIZE = 50;
+const TIMEOUT_MS = 60_000;
+const LEASE_SECONDS = 10;
 
-/** Registers all instances and returns how long that took. */
-async function open({ endpoints, clients, services }) {
-  const cpu = ownCpu();
-  const startMs = performance.now();
-  const registrations = Array.from({ length: clients }, (_, number) =>
-    registerAll(endpoints, number, services),
-  );
-  await Promise.all(registrations);
-  return { tookMs: performance.now() - startMs, generatorCpu: cpu() };
-}
+/** Each opener connects one client, and returns a function that registers an instance with it. */
+const OPENERS = { sdk: openSdk, etcd3: openEtcd3, light: openLight };
 
-async function registerAll(endpoints, number, services) {
+const lightClients = [];
+let lostCount = 0;
+
+async function openSdk({ sdk, endpoints }) {
+  const { connect } = await import(sdk);
   const client = connect(endpoints, { timeoutMs: TIMEOUT_MS });
-  const target = { address: '127.0.0.1', port: PORT };
-  await Promise.all(
-    services.map((service) => client.register(service, target, { id: `host-${number}` })),
-  );
+  return ({ service, id, address, port, tags }) =>
+    client.register(service, { address, port }, { id, tags });
 }
 
-serveSteps({ open });
+async function openEtcd3({ endpoints }, number) {
+  const { Etcd3 } = await import('etcd3');
+  // Without this option, all clients in a process share one connection.
+  const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
+  const client = new Etcd3({ hosts: endpoints[number % endpoints.length], grpcOptions });
+  const lease = client.lease(LEASE_SECONDS).on('lost', () => lostCount++);
+  await lease.grant();
+  return (instance) =>
+    lease
+      .put(`/services/${instance.service}/${instance.id}`)
+      .value(JSON.stringify(instance))
+      .exec();
+}
+
+async function openLight({ endpoints }, number) {
+  const { SessionClient } = await import('./session-client.mjs');
+  const client = new SessionClient(endpoints, number % endpoints.length);
+  lightClients.push({ client, firstMember: client.member });
+  await client.connect();
+  return (instance) => client.register(instance);
+}
+
+/** Registers `perClient` instances for each of the clients numbered from `first` up to `end`. */
+async function open({ kind, first, end, perClient, services, concurrency, ...target }) {
+  const cpu = ownCpu();
+  const numbers = Array.from({ length: end - first }, (_, i) => first + i);
+  await forEachConcurrently(numbers, concurrency ?? CONCURRENCY, async (number) => {
+    const register = await OPENERS[kind](target, number);
+    const registerOne = (i) =>
+      register({
+        service: `service-${(number * perClient + i) % services}`,
+        id: `i-${number}-${i}`,
+        address: `10.${number >> 8}.${number & 255}.1`,
+        port: 1024 + i,
+        tags: { version: '7' },
+      });
+    for (let done = 0; done < perClient; done += BATCH_SIZE) {
+      const length = Math.min(BATCH_SIZE, perClient - done);
+      await Promise.all(Array.from({ length }, (_, i) => registerOne(done + i)));
+    }
+  });
+  return { generatorCpu: cpu() };
+}
+
+async function forEachConcurrently(items, concurrency, visit) {
+  const remaining = items.values();
+  const visitRemaining = async () => {
+    for (const item of remaining) await visit(item);
+  };
+  await Promise.all(Array.from({ length: concurrency }, visitRemaining));
+}
+
+/** Counts the lost sessions and leases, and the light clients that are not attached to a member. */
+function count() {
+  const countClients = (matches) => lightClients.filter(({ client }) => matches(client)).length;
+  return {
+    lost: lostCount + countClients(({ isLost }) => isLost),
+    detached: countClients(({ isLost, isAttached }) => !isLost && !isAttached),
+  };
+}
+
+/** Moves the light clients back to their first member, as the SDK's rebalancing does over time. */
+async function rebalance() {
+  await forEachConcurrently(lightClients, CONCURRENCY, async ({ client, firstMember }) => {
+    if (client.isAttached && client.member !== firstMember) await client.connect(firstMember);
+  });
+}
+
+serveSteps({ open, count, rebalance });

@@ -3,7 +3,6 @@
  * `readsPerWrite` reads for each. Only every 16th request is timed, because timing all of them
  * would noticeably slow the client.
  */
-import { connect } from '../../../dist/client/index.js';
 import { ownCpu, quantile, serveSteps } from './generator.mjs';
 
 const NODES = 100;
@@ -13,7 +12,8 @@ let client;
 let paths;
 let value;
 
-async function open({ endpoints, id, bytes }) {
+async function open({ sdk, endpoints, id, bytes }) {
+  const { connect } = await import(sdk);
   // Disable member discovery, so that the client stays on the given member and leader and followers
   // can be measured separately.
   client = connect(endpoints, { learnMembers: false, timeoutMs: 30_000 });

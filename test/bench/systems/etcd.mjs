@@ -18,6 +18,7 @@ const KEY = Buffer.from('/bench-unary');
 const WATCHED = Buffer.from('/bench-fanout');
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
+const DELETE = '/etcdserverpb.KV/DeleteRange';
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const MEMBERS = '/etcdserverpb.Cluster/MemberList';
 const ADD = '/etcdserverpb.Cluster/MemberAdd';
@@ -29,6 +30,7 @@ const WATCH = '/etcdserverpb.Watch/Watch';
 const { root } = protobuf.parse(`syntax = "proto3";
   message PutRequest { bytes key = 1; bytes value = 2; }
   message RangeRequest { bytes key = 1; }
+  message DeleteRangeRequest { bytes key = 1; }
   message RangeResponse { repeated KeyValue kvs = 2; }
   message KeyValue { bytes key = 1; int64 version = 4; }
   message StatusRequest {}
@@ -39,7 +41,7 @@ const { root } = protobuf.parse(`syntax = "proto3";
   message AddRequest { repeated string peer_urls = 1; bool is_learner = 2; }
   message AddResponse { Member member = 2; }
   message MemberRequest { uint64 id = 1; }
-  message WatchCreate { bytes key = 1; }
+  message WatchCreate { bytes key = 1; bytes range_end = 2; }
   message WatchRequest { WatchCreate create_request = 1; }`);
 
 function encode(type, message) {
@@ -241,6 +243,25 @@ class Etcd {
       change,
       subscription: { kind: 'bidiStream', path: WATCH, message },
       library: { kind: 'etcd3', key: String(WATCHED) },
+      close: () => {},
+    };
+  }
+
+  /** Returns functions that change the instances of a service, and the call that watches them. */
+  async openRegistry(service) {
+    const { channel } = await this.leader();
+    const toKey = (suffix) => Buffer.from(`/services/${service}${suffix}`);
+    const call = (path, type, message) => channel.call(path, encode(type, message), CHANGE_MS_MAX);
+    // The range of a prefix ends at its successor, and '0' follows '/'.
+    const createRequest = { key: toKey('/'), rangeEnd: toKey('0') };
+    const message = encode('WatchRequest', { createRequest });
+    return {
+      register: (instance) => {
+        const value = Buffer.from(JSON.stringify(instance));
+        return call(PUT, 'PutRequest', { key: toKey(`/${instance.id}`), value });
+      },
+      deregister: ({ id }) => call(DELETE, 'DeleteRangeRequest', { key: toKey(`/${id}`) }),
+      subscription: { kind: 'bidiStream', path: WATCH, message },
       close: () => {},
     };
   }

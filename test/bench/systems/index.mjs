@@ -2,18 +2,24 @@
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 import { makeTempDir } from '../processes.mjs';
+import { consulVersion, startConsul } from './consul.mjs';
 import { etcdVersion, startEtcd } from './etcd.mjs';
 import { startFloor } from './floor.mjs';
 import { startRollcall } from './rollcall.mjs';
 import { startZooKeeper, zooKeeperVersion } from './zookeeper.mjs';
 
+/** The name of the Rollcall build that `--baseline` selects. */
+export const BASELINE = 'baseline';
+
 const STARTERS = {
   rollcall: startRollcall,
+  [BASELINE]: startRollcall,
+  consul: startConsul,
   etcd: startEtcd,
   zookeeper: startZooKeeper,
   'grpc-js': startFloor,
 };
-const VERSIONS = { etcd: etcdVersion, zookeeper: zooKeeperVersion };
+const VERSIONS = { etcd: etcdVersion, zookeeper: zooKeeperVersion, consul: consulVersion };
 
 /** Names of the systems that `--beside` accepts. */
 export const PEERS = Object.keys(VERSIONS);
@@ -28,18 +34,20 @@ export const versionOf = (peer) => VERSIONS[peer]();
  * Systems that support `--apart`. ZooKeeper does not, because its members listen on the same ports
  * that they advertise.
  */
-const SUPPORTS_LATENCY = ['rollcall', 'etcd'];
+const SUPPORTS_LATENCY = ['rollcall', BASELINE, 'etcd'];
 const DELAY_PROXY_PROGRAM = fileURLToPath(new URL('../generators/links.mjs', import.meta.url));
 let delayProxies;
 
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
-export function startSystem(name, { dir, profile, marks, apart }) {
+export function startSystem(name, { dir, profile, marks, apart, baseline, listeners }) {
   if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
   return STARTERS[name]({
     dir: makeTempDir(dir),
     profile,
     marks,
+    listeners,
+    checkout: name === BASELINE ? baseline : undefined,
     reached: createPortMapper(apart),
   });
 }

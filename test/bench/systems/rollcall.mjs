@@ -1,12 +1,11 @@
 /**
- * Runs three Rollcall members, built from this repository, on loopback. Like every system under
+ * Runs three Rollcall members, by default from this checkout, on loopback. Like every system under
  * test it provides `members`, `leader`, prepared calls for the unary load generators, a writer, and
  * `stop`.
  */
 import { rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { MEMBER_ENVIRONMENT } from '../../../dist/cli/member/process-tuning.js';
-import { connect } from '../../../dist/client/index.js';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { codec, services } from '../../../dist/rpc/service-definitions.js';
 import { root } from '../../../scripts/staleness.mjs';
 import { age } from '../aging.mjs';
@@ -14,10 +13,8 @@ import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
-const MAIN = join(root, 'dist', 'command', 'main.js');
-/** The unbundled entry point, whose CPU profiles name the individual source files. */
-const UNBUNDLED_MAIN = join(root, 'dist', 'cli', 'main.js');
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
+const PORTS_PER_MEMBER = 5;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
 /**
@@ -26,48 +23,90 @@ const SERVICE = 'bench-fanout';
  */
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
 const LAG_RESOLUTION_MS = 10;
-/** Startup timeout of a standalone member, sized for a million nodes on a busy machine. */
-const STANDALONE_START_MS_MAX = 120_000;
+/** Startup timeout of a member, sized for a million nodes on a busy machine. */
+const START_MS_MAX = 120_000;
 
 /**
  * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
+ * `listeners` names the optional listeners to open, and `checkout` is the build to run.
  */
-export async function startRollcall({ dir, profile, marks, reached: mapPeerPorts }) {
-  const plans = await planMembers(dir, mapPeerPorts);
-  const system = new Rollcall({ dir, plans, profile, marks });
-  return startOrCleanUp(system);
+export async function startRollcall({
+  dir,
+  profile,
+  marks,
+  reached: mapPeerPorts,
+  listeners = ['zookeeper'],
+  checkout = root,
+}) {
+  const build = await loadBuild(checkout);
+  const plans = await planMembers({ dir, listeners }, mapPeerPorts);
+  return startOrCleanUp(new Rollcall({ dir, build, listeners, plans, profile, marks }));
 }
 
-async function planMembers(dir, mapPeerPorts) {
-  const ports = await freePorts(12);
-  const advertisedPorts = await mapPeerPorts([ports[1], ports[5], ports[9]]);
+/** Returns the programs, the SDK and the recommended member environment of a built checkout. */
+async function loadBuild(checkout) {
+  const toPath = (file) => resolve(checkout, 'dist', file);
+  const toUrl = (file) => pathToFileURL(toPath(file)).href;
+  const sdk = toUrl('client/index.js');
+  return {
+    main: toPath('command/main.js'),
+    /** The unbundled entry point, whose CPU profiles name the individual source files. */
+    unbundledMain: toPath('cli/main.js'),
+    sdk,
+    connect: (await import(sdk)).connect,
+    environment: (await import(toUrl('cli/member/process-tuning.js'))).MEMBER_ENVIRONMENT,
+  };
+}
+
+async function planMembers({ dir, listeners }, mapPeerPorts) {
+  const ports = await freePorts(3 * PORTS_PER_MEMBER);
+  const advertisedPorts = await mapPeerPorts([0, 1, 2].map((i) => ports[i * PORTS_PER_MEMBER + 1]));
   const names = ['r1', 'r2', 'r3'];
   const initialMembers = names
     .map((name, i) => `${name}=127.0.0.1:${advertisedPorts[i]}`)
     .join(',');
   const clusterFlags = ['--initial-members', initialMembers];
-  return names.map((name, i) => planMember({ dir, name, ports: ports.slice(i * 4), clusterFlags }));
+  return names.map((name, i) =>
+    planMember({ dir, name, listeners, ports: ports.slice(i * PORTS_PER_MEMBER), clusterFlags }),
+  );
 }
 
 /**
  * Builds a member's configuration. `clusterFlags` holds the flags with which it bootstraps or joins the
  * cluster.
  */
-function planMember({ dir, name, ports: [client, peer, http, zooKeeperPort], clusterFlags }) {
+function planMember({ dir, name, listeners, ports, clusterFlags }) {
+  const [client, peer, http, zooKeeperPort, consulPort] = ports;
+  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort };
   const flags = {
     '--name': name,
     '--data-dir': join(dir, name),
     '--client-port': client,
     '--peer-port': peer,
     '--http-port': http,
-    '--zookeeper-port': zooKeeperPort,
     '--log-level': 'warn',
   };
-  const switches = ['--zookeeper', '--exit-with-parent'];
-  const args = [...Object.entries(flags).flat().map(String), ...switches];
+  const listenerFlags = listeners.flatMap((api) => [
+    `--${api}`,
+    `--${api}-port`,
+    listenerPorts[api],
+  ]);
+  const args = [...Object.entries(flags).flat(), ...listenerFlags, '--exit-with-parent'].map(
+    String,
+  );
   const [address, peerAddress, health] = [client, peer, http].map((port) => `127.0.0.1:${port}`);
-  return { name, args, clusterFlags, address, peerAddress, http: health, zooKeeperPort };
+  const consulAddress = `127.0.0.1:${consulPort}`;
+  return {
+    name,
+    args,
+    clusterFlags,
+    address,
+    peerAddress,
+    http: health,
+    zooKeeperPort,
+    consulAddress,
+  };
 }
 
 class Rollcall {
@@ -77,12 +116,16 @@ class Rollcall {
     get: unaryCall(services.Tree.Get.path, 'GetRequest', { path: NODE }),
   };
   #dir;
+  #build;
+  #listeners;
   #profile;
   #marks;
   #members;
   #client;
 
-  constructor({ dir, plans, profile, marks }) {
+  constructor({ dir, build, listeners, plans, profile, marks }) {
+    this.#build = build;
+    this.#listeners = listeners;
     this.#dir = dir;
     this.#profile = profile;
     this.#marks = marks;
@@ -101,9 +144,14 @@ class Rollcall {
     return this.#members.map(({ address }) => address);
   }
 
+  /** The URL of this build's SDK, for load generators to import. */
+  get sdk() {
+    return this.#build.sdk;
+  }
+
   /** Client for setup and status queries. It is never used for measurements. */
   get client() {
-    this.#client ??= connect(this.endpoints);
+    this.#client ??= this.#build.connect(this.endpoints);
     return this.#client;
   }
 
@@ -143,8 +191,8 @@ class Rollcall {
 
   /** Adds a member, and resolves when it is a voter. */
   async add(name) {
-    const ports = await freePorts(4);
-    const member = { ...planMember({ dir: this.#dir, name, ports }), child: undefined };
+    const ports = await freePorts(PORTS_PER_MEMBER);
+    const member = planMember({ dir: this.#dir, name, listeners: this.#listeners, ports });
     this.#members.push(member);
     await this.#join(member);
     await until(() => this.#tryPromote(member), `${name} votes`);
@@ -186,18 +234,22 @@ class Rollcall {
   /** Runs a `rollcall` command against this cluster. */
   async run(...args) {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
-    const child = start(process.execPath, [MAIN, ...args], { env });
+    const child = start(process.execPath, [this.#build.main, ...args], { env });
     const { code } = await child.ended;
     if (code !== 0) throw new Error(`rollcall ${args.join(' ')}: ${child.errorText}`);
   }
 
+  listInstances(service) {
+    return this.run('instances', service);
+  }
+
   /** Starts a separate single-member cluster, with its data directory at `dir/name`. */
   async startAlone(name, dir) {
-    const ports = await freePorts(4);
+    const ports = await freePorts(PORTS_PER_MEMBER);
     const clusterFlags = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
-    const member = { ...planMember({ dir, name, ports, clusterFlags }), child: undefined };
+    const member = planMember({ dir, name, listeners: this.#listeners, ports, clusterFlags });
     this.#start(member);
-    return { child: member.child, serving: this.#untilReady(member, STANDALONE_START_MS_MAX) };
+    return { child: member.child, serving: this.#untilReady(member) };
   }
 
   async prepareUnary() {
@@ -214,7 +266,7 @@ class Rollcall {
 
   /** Opens a writer that writes one value at a time through the SDK, as an application would. */
   async openWriter() {
-    const client = connect(this.endpoints);
+    const client = this.#build.connect(this.endpoints);
     const { path } = await client.create('/bench-writer-', '', { sequential: true });
     return { write: () => client.set(path, VALUE), close: () => client.close() };
   }
@@ -230,21 +282,31 @@ class Rollcall {
    */
   async prepareFanout() {
     const { address } = await this.leader();
-    const client = connect(address, { learnMembers: false });
+    const client = this.#build.connect(address, { learnMembers: false });
     const registration = await client.register(SERVICE, { port: 80 }, { id: 'one' });
     return {
       change: (marker) => registration.set({ tags: { marker } }),
-      subscription: {
-        kind: 'subscribe',
-        path: services.Catalog.Subscribe.path,
-        message: codec('SubscribeRequest').encode({ service: SERVICE }),
-      },
+      subscription: toSubscription(SERVICE),
       library: { kind: 'sdk', service: SERVICE },
       events: {
         kind: 'events',
         addresses: this.members.map(({ http }) => http),
         message: `GET /api/v1/services/${SERVICE}?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n`,
       },
+      close: () => client.close(),
+    };
+  }
+
+  /** Returns functions that change the instances of a service, and the call that subscribes to it. */
+  async openRegistry(service) {
+    const client = this.#build.connect(this.endpoints, { timeoutMs: 60_000 });
+    const registrations = new Map();
+    return {
+      register: async ({ id, address, port, tags }) => {
+        registrations.set(id, await client.register(service, { address, port }, { id, tags }));
+      },
+      deregister: ({ id }) => registrations.get(id).close(),
+      subscription: toSubscription(service),
       close: () => client.close(),
     };
   }
@@ -265,10 +327,10 @@ class Rollcall {
 
   #start(member) {
     const needsUnbundled = this.#profile !== undefined || this.#marks !== undefined;
-    const main = needsUnbundled ? UNBUNDLED_MAIN : MAIN;
+    const main = needsUnbundled ? this.#build.unbundledMain : this.#build.main;
     const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
     const args = [...flags, main, 'serve', ...member.args, ...member.clusterFlags];
-    const env = { ...MEMBER_ENVIRONMENT, ...process.env, STAGE_MARKS: this.#marks };
+    const env = { ...this.#build.environment, ...process.env, STAGE_MARKS: this.#marks };
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the
     // members.
     member.child = start(process.execPath, args, { env, detached: true });
@@ -285,7 +347,7 @@ class Rollcall {
     return ['--cpu-prof', '--cpu-prof-dir', dir, '--cpu-prof-name', file];
   }
 
-  #untilReady({ name, http, child }, timeoutMs) {
+  #untilReady({ name, http, child }) {
     return until(
       async () => {
         if (child.exitCode !== null || child.signalCode !== null) {
@@ -296,7 +358,7 @@ class Rollcall {
         return response?.ok;
       },
       `${name} serves`,
-      timeoutMs,
+      START_MS_MAX,
     );
   }
 }
@@ -310,6 +372,11 @@ export async function takeLongestPauseMs({ http }) {
   const response = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
   const seconds = LONGEST_LAG.exec((await response?.text()) ?? '')?.[1];
   return seconds && Math.max(0, Number(seconds) * 1000 - LAG_RESOLUTION_MS);
+}
+
+function toSubscription(service) {
+  const message = codec('SubscribeRequest').encode({ service });
+  return { kind: 'subscribe', path: services.Catalog.Subscribe.path, message };
 }
 
 function unaryCall(path, type, message) {

@@ -1,104 +1,64 @@
 /**
  * Benchmark of a catalog the size of a large company's: 10,000 instances in 100 services,
- * registered by 100 sessions. Measures the registration time, the members' memory use, and the
- * latency from one register call to the callback of each of the service's 1000 subscribers.
+ * registered by 100 sessions. Measures the latency from one register call to the callback of each
+ * of the service's 1000 subscribers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { connect } from '../../../dist/client/index.js';
 import { quantile, startGenerator } from '../generators/generator.mjs';
-import { monotonicMs, residentMb } from '../usage.mjs';
+import { monotonicMs } from '../usage.mjs';
+import { withRegistrars } from './registrars.mjs';
 
-const REGISTRARS = fileURLToPath(new URL('../generators/registrars.mjs', import.meta.url));
 const DISCOVERERS = fileURLToPath(new URL('../generators/discoverers.mjs', import.meta.url));
 const SESSIONS = 100;
 const PROCESSES = 2;
 const SUBSCRIBERS_PER_CLIENT = 10;
-const SETTLE_MS = 3_000;
+const SERVICE = 'service-0';
 const PAUSE_MS = 50;
 
 export const catalog = {
   name: 'catalog',
   systems: ['rollcall'],
-  cases: ({ services, subscribers }) => [
-    {
-      label: `${services * SESSIONS} instances in ${services} services, all registered`,
-      unit: 'ms',
-      better: 'lower',
-      run: (context) =>
-        withCatalog({ ...context, services }, async ({ tookMs }) => ({ value: tookMs })),
-    },
-    {
-      label: `${services * SESSIONS} instances, largest member`,
-      unit: 'MB',
-      better: 'lower',
-      run: (context) => withCatalog({ ...context, services }, () => measureMemory(context)),
-    },
+  cases: ({ subscribers }) => [
     {
       label: `one join, ${subscribers} subscribers' callbacks`,
       unit: 'ms',
       better: 'lower',
       goal: subscribers === 1000 ? 'p50 ≤ 25 ms' : undefined,
-      run: (context) =>
-        withCatalog({ ...context, services }, () =>
-          measureJoinLatency({ ...context, subscribers }),
-        ),
+      run,
     },
   ],
 };
 
-const serviceNames = (count) => Array.from({ length: count }, (_, i) => `service-${i}`);
-
-/** Registers the instances, runs `measure`, and then deregisters them. */
-async function withCatalog({ system, services, metered }, measure) {
-  const registrars = startGenerator(REGISTRARS);
-  try {
-    const { endpoints } = system;
-    const request = {
-      step: 'open',
-      endpoints,
-      clients: SESSIONS,
-      services: serviceNames(services),
-    };
-    const registered = await registrars.request(request);
-    return await metered(async () => ({
-      details: {},
-      generatorCpu: registered.generatorCpu,
-      ...(await measure(registered)),
-    }));
-  } finally {
-    await registrars.end();
-  }
+function run({ system, settings, metered }) {
+  return withRegistrars({ system, settings, clients: SESSIONS }, async ({ register }) => {
+    await register({ perClient: settings.services });
+    return metered(() => measureJoinLatency({ system, settings }));
+  });
 }
 
-async function measureMemory({ system }) {
-  await sleep(SETTLE_MS);
-  const sizes = system.members.map(({ pid }) => residentMb(pid)).sort((a, b) => a - b);
-  return { value: sizes.at(-1), details: { middleMemberMb: sizes[1] } };
-}
-
-async function measureJoinLatency({ system, settings, subscribers }) {
+async function measureJoinLatency({ system, settings }) {
   const generators = Array.from({ length: PROCESSES }, () => startGenerator(DISCOVERERS));
   const broadcast = (request) =>
     Promise.all(generators.map((generator) => generator.request(request)));
-  const clients = Math.ceil(subscribers / PROCESSES / SUBSCRIBERS_PER_CLIENT);
+  const clients = Math.ceil(settings.subscribers / PROCESSES / SUBSCRIBERS_PER_CLIENT);
   const { address } = await system.leader();
   const client = connect(address, { learnMembers: false });
   try {
-    const [service] = serviceNames(1);
     const { endpoints } = system;
     await broadcast({
       step: 'open',
       endpoints,
       clients,
       perClient: SUBSCRIBERS_PER_CLIENT,
-      service,
+      service: SERVICE,
     });
     const times = [];
     const cpuShares = [];
     for (let i = 0; i < settings.changes; i++) {
       await sleep(PAUSE_MS);
-      const joined = await joinOnce({ all: broadcast, client, service, id: `late-${i}` });
+      const joined = await joinOnce({ all: broadcast, client, id: `late-${i}` });
       times.push(...joined.times);
       cpuShares.push(joined.generatorCpu);
     }
@@ -118,11 +78,11 @@ async function measureJoinLatency({ system, settings, subscribers }) {
  * Registers one instance and measures the time until each subscriber sees it. Timing starts before
  * the register call, so it includes the commit.
  */
-async function joinOnce({ all: broadcast, client, service, id }) {
+async function joinOnce({ all: broadcast, client, id }) {
   await broadcast({ step: 'expect', id });
   const pendingArrivals = broadcast({ step: 'collect' });
   const startMs = monotonicMs();
-  const registration = await client.register(service, { address: '127.0.0.1', port: 9000 }, { id });
+  const registration = await client.register(SERVICE, { address: '127.0.0.1', port: 9000 }, { id });
   const responses = await pendingArrivals;
   await registration.close();
   return {

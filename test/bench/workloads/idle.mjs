@@ -2,9 +2,12 @@
  * Measures what it costs the members to keep many idle sessions that only send heartbeats, for any
  * protocol.
  */
+import { sharedCases } from '../shared-cases.mjs';
+import { cpuPercent, totalResidentMb } from '../usage.mjs';
+
 const METRICS = [
   { label: 'CPU, all members', unit: '% of a core', figureOf: cpuPercent },
-  { label: 'memory, all members', unit: 'MB', figureOf: memory },
+  { label: 'memory, all members', unit: 'MB', figureOf: totalResidentMb },
   { label: 'until all are open', unit: 'ms', figureOf: ({ openedMs }) => openedMs },
 ];
 
@@ -13,33 +16,16 @@ const METRICS = [
  * the measurements, which all cases share.
  */
 export function idleCases(sessions, holdSessions) {
-  const measurements = new WeakMap();
-  const measureOnce = (context) => {
-    const { system } = context;
-    if (!measurements.has(system)) measurements.set(system, holdSessions(context));
-    return measurements.get(system);
-  };
-  return METRICS.map(({ label, unit, figureOf }) => ({
-    label: `${sessions} sessions, ${label}`,
-    unit,
-    better: 'lower',
-    run: async (context) => {
-      const result = await measureOnce(context);
-      return { ...result, value: figureOf(result) };
-    },
-  }));
+  return sharedCases(
+    holdSessions,
+    METRICS.map(({ label, unit, figureOf }) => ({
+      label: `${sessions} sessions, ${label}`,
+      unit,
+      select: (result) => ({ ...result, value: figureOf(result) }),
+    })),
+  );
 }
 
 export function lostNotes(lost, sessions) {
   return lost > 0 ? [`${lost} of ${sessions} sessions were lost`] : [];
-}
-
-const total = (values) => values.reduce((sum, value) => sum + value, 0);
-
-function cpuPercent({ costs, seconds }) {
-  return (total(costs.map(({ cpuSeconds }) => cpuSeconds)) / seconds) * 100;
-}
-
-function memory({ costs }) {
-  return total(costs.map(({ residentMb }) => residentMb));
 }

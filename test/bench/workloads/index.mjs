@@ -1,20 +1,26 @@
 /**
  * All workloads, in the order they run. Each names the systems that it can measure. Each of its
- * cases reports one metric, its spread, and the resource usage of each process.
+ * cases reports one metric, its spread, and the resource usage of each process. `listeners`
+ * names the optional listeners that Rollcall's members open for it (default: ZooKeeper's).
  */
 import { backup } from './backup.mjs';
 import { catalog } from './catalog.mjs';
 import { catchUp } from './catch-up.mjs';
 import { churn } from './churn.mjs';
+import { deploy } from './deploy.mjs';
 import { failover } from './failover.mjs';
 import { fanout } from './fanout.mjs';
+import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
 import { greedy } from './greedy.mjs';
+import { cliStart, consulList } from './list.mjs';
+import { memberCrash } from './member-crash.mjs';
 import { memory, restart } from './memory.mjs';
+import { million } from './million.mjs';
 import { pick } from './pick.mjs';
+import { removal } from './removal.mjs';
 import { replace } from './replace.mjs';
 import { sdkClients } from './sdk-clients.mjs';
-import { sdkIdle } from './sdk-idle.mjs';
 import { sdkSet } from './sdk-set.mjs';
 import { unaryFloor, unaryGet, unarySet } from './unary.mjs';
 import { zkElsewhere } from './zk-elsewhere.mjs';
@@ -35,7 +41,13 @@ export const WORKLOADS = [
   zkFanout,
   zkElsewhere,
   zkIdle,
-  sdkIdle,
+  fleet,
+  deploy,
+  million,
+  memberCrash,
+  removal,
+  consulList,
+  cliStart,
   churn,
   greedy,
   catalog,

@@ -42,7 +42,13 @@ async function run({ system, settings, metered, shape: scenario, caseId }) {
   const broadcast = (request) =>
     Promise.all(writers.map((writer, i) => writer.request(request(i))));
   try {
-    await broadcast((i) => ({ step: 'open', endpoints: [address], id: `${caseId}-${i}`, bytes }));
+    await broadcast((i) => ({
+      step: 'open',
+      sdk: system.sdk,
+      endpoints: [address],
+      id: `${caseId}-${i}`,
+      bytes,
+    }));
     const load = (seconds) => broadcast(() => ({ window, seconds, readsPerWrite: reads }));
     await load(settings.warmUpSeconds);
     return await metered(async () => combineResults(await load(settings.seconds)));

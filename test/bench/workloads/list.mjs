@@ -1,0 +1,94 @@
+/**
+ * Workloads that list a service of 20 instances: through the Consul HTTP API, and with the CLI.
+ */
+import { start, until } from '../processes.mjs';
+import { median } from '../summary.mjs';
+
+const INSTANCES = 20;
+const CONNECTIONS = 50;
+const PATH = '/v1/health/service/web?passing';
+const COMMAND_RUNS = 10;
+
+export const consulList = {
+  name: 'consul-list',
+  systems: ['rollcall', 'consul'],
+  listeners: ['consul'],
+  prepare: registerInstances,
+  cases: () => [
+    {
+      label: `${INSTANCES} instances, requests per CPU second`,
+      unit: '/s',
+      better: 'higher',
+      goal: '≥ 4 × Consul',
+      run: measureRequests,
+    },
+  ],
+};
+
+export const cliStart = {
+  name: 'cli-start',
+  systems: ['rollcall', 'consul'],
+  listeners: ['consul'],
+  prepare: registerInstances,
+  cases: () => [
+    { label: `list ${INSTANCES} instances`, unit: 'ms', better: 'lower', run: measureCommand },
+  ],
+};
+
+async function registerInstances(system) {
+  const url = `http://${(await system.leader()).consulAddress}`;
+  for (let n = 1; n <= INSTANCES; n++) {
+    const service = {
+      ID: `web-${n}`,
+      Name: 'web',
+      Address: `10.1.0.${n}`,
+      Port: 8080,
+      Tags: ['v=1'],
+    };
+    const request = { method: 'PUT', body: JSON.stringify(service) };
+    const response = await fetch(`${url}/v1/agent/service/register`, request);
+    if (!response.ok) throw new Error(`cannot register an instance: ${await response.text()}`);
+  }
+  const isListed = async () => (await (await fetch(`${url}${PATH}`)).json()).length === INSTANCES;
+  await until(isListed, 'all instances are listed');
+}
+
+/** Sends requests to the leader, and divides their number by the leader's CPU time. */
+async function measureRequests({ system, settings, metered }) {
+  const { name, consulAddress } = await system.leader();
+  await runWrk(consulAddress, settings.warmUpSeconds);
+  const result = await metered(() => runWrk(consulAddress, settings.seconds));
+  const { cpuSeconds } = result.costs.find((cost) => cost.name === name);
+  return { ...result, value: result.requests / cpuSeconds };
+}
+
+async function runWrk(address, seconds) {
+  const args = ['-t1', `-c${CONNECTIONS}`, `-d${Math.ceil(seconds)}s`, `http://${address}${PATH}`];
+  const child = start('wrk', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const [chunks, { code }] = await Promise.all([child.stdout.toArray(), child.ended]);
+  if (code === -1) throw new Error(`wrk cannot be run (Debian: wrk): ${child.errorText}`);
+  const output = chunks.join('');
+  if (code !== 0 || /Non-2xx|Socket errors/.test(output))
+    throw new Error(`requests failed: ${output}${child.errorText}`);
+  return { requests: Number(/(\d+) requests in/.exec(output)[1]) };
+}
+
+/** Times the CLI's list command. An empty Node.js program shows how much of that is the runtime. */
+async function measureCommand({ system, metered }) {
+  await system.listInstances('web');
+  return metered(async () => {
+    const values = await timeRuns(() => system.listInstances('web'));
+    const nodeTimes = await timeRuns(() => start(process.execPath, ['-e', '0']).ended);
+    return { values, details: { emptyNodeProgramMs: median(nodeTimes) } };
+  });
+}
+
+async function timeRuns(run) {
+  const times = [];
+  while (times.length < COMMAND_RUNS) {
+    const startMs = performance.now();
+    await run();
+    times.push(performance.now() - startMs);
+  }
+  return times;
+}

@@ -1,0 +1,73 @@
+/**
+ * Kills a member of a cluster with many registered light clients, a third of which must attach to
+ * another member before their sessions expire. The leader and a follower are killed in turn. After
+ * each kill, the member is restarted and its clients move back.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../dist/model/limits.js';
+import { sharedCases } from '../shared-cases.mjs';
+import { lostNotes } from './idle.mjs';
+import { countInstances, withRegistrars } from './registrars.mjs';
+
+/** A session that has not attached by then has expired, even if a new leader reset its timer. */
+const OBSERVE_MS = SESSION_TIMEOUT_MS_DEFAULT + 2_000;
+const POLL_MS = 100;
+const SETTLE_MS = 2_000;
+
+export const memberCrash = {
+  name: 'member-crash',
+  systems: ['rollcall'],
+  listeners: [],
+  cases: ({ registered }) =>
+    sharedCases(measure, [
+      {
+        label: `${registered} clients, instances removed`,
+        unit: 'instances',
+        goal: '0',
+        select: ({ kills, ...usage }) => ({ ...usage, values: kills.map((kill) => kill.removed) }),
+      },
+      {
+        label: `${registered} clients, time until all are attached`,
+        unit: 'ms',
+        select: ({ kills, ...usage }) => ({ ...usage, values: kills.map((kill) => kill.tookMs) }),
+      },
+    ]),
+};
+
+function measure({ system, settings, metered, progress }) {
+  const { registered } = settings;
+  const options = { system, settings, clients: registered, isLight: true };
+  return withRegistrars(options, async (clients) => {
+    await clients.register({ perClient: 1 });
+    return metered(async () => {
+      const kills = [];
+      for (let i = 0; i < settings.kills; i++) {
+        const isLeader = i % 2 === 0;
+        await clients.rebalance();
+        await sleep(SETTLE_MS);
+        const { tookMs, listed } = await killOnce({ system, clients, isLeader });
+        const removed = (kills.at(-1)?.listed ?? registered) - listed;
+        kills.push({ tookMs, listed, removed });
+        const role = isLeader ? 'leader' : 'follower';
+        progress(`  ${role} killed: attached in ${tookMs.toFixed(0)} ms, ${removed} removed`);
+      }
+      return { kills, notes: lostNotes((await clients.count()).lost, registered) };
+    });
+  });
+}
+
+async function killOnce({ system, clients, isLeader }) {
+  const leader = await system.leader();
+  const victim = system.members.find(({ name }) => (name === leader.name) === isLeader);
+  const startMs = performance.now();
+  const elapsedMs = () => performance.now() - startMs;
+  system.signal(victim, 'SIGKILL');
+  await victim.child.ended;
+  do await sleep(POLL_MS);
+  while ((await clients.count()).detached > 0 && elapsedMs() < OBSERVE_MS);
+  const tookMs = elapsedMs();
+  await sleep(Math.max(0, OBSERVE_MS - tookMs));
+  const listed = await countInstances(system);
+  await system.restart(victim);
+  return { tookMs, listed };
+}
