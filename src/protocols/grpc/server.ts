@@ -4,11 +4,12 @@
  * streams are asked to reconnect elsewhere before connections close. A rejected connection gets an
  * error on its first call, with the reason and when to retry.
  */
+import type { EventEmitter } from 'node:events';
 import { constants, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Server, ServiceDefinition } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
-import type { Time } from '../../lib/environment.js';
+import type { Cancel, Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { services } from '../../rpc/service-definitions.js';
@@ -175,25 +176,40 @@ function addHealth(server: WireServer, service: Service, time: Time): Health {
     const status = isServing ? 'SERVING' : 'NOT_SERVING';
     for (const name of names) implementation.setStatus(name, status);
   };
-  updateStatus();
-  implementation.addToServer(toGrpcServerFacade(server));
+  // The status is polled only while it is watched, because the timer would wake an idle member.
+  let watchCount = 0;
+  let stopPolling: Cancel | undefined;
+  const addService = (definition: ServiceDefinition, handlers: HealthHandlers): void => {
+    const withCurrentStatus =
+      (handler: HealthHandler): HealthHandler =>
+      (call, respond) => {
+        updateStatus();
+        handler(call, respond);
+      };
+    const watch: HealthHandler = (call, respond) => {
+      if (watchCount++ === 0) stopPolling = time.every(POLL_MS, updateStatus);
+      call.once('cancelled', () => {
+        if (--watchCount === 0) stopPolling?.();
+      });
+      handlers.watch(call, respond);
+    };
+    const methods = Object.values(definition).map((method) => [method.originalName, method]);
+    server.add(Object.fromEntries(methods), {
+      check: withCurrentStatus(handlers.check),
+      list: withCurrentStatus(handlers.list),
+      watch: withCurrentStatus(watch),
+    });
+  };
+  // `addService` is the only method of grpc-js's `Server` that the implementation uses.
+  implementation.addToServer({ addService } as unknown as Server);
   return {
     markShuttingDown: () => {
       isShuttingDown = true;
       updateStatus();
     },
-    stop: time.every(POLL_MS, updateStatus),
+    stop: () => stopPolling?.(),
   };
 }
 
-/**
- * Adapts the server to the subset of grpc-js's `Server` interface that the health implementation
- * uses.
- */
-function toGrpcServerFacade(server: WireServer): Server {
-  const addService = (definition: ServiceDefinition, handlers: object): void => {
-    const methods = Object.values(definition).map((method) => [method.originalName, method]);
-    server.add(Object.fromEntries(methods), handlers);
-  };
-  return { addService } as unknown as Server;
-}
+type HealthHandler = (call: EventEmitter, respond: unknown) => void;
+type HealthHandlers = Readonly<Record<'check' | 'list' | 'watch', HealthHandler>>;
