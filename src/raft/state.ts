@@ -313,7 +313,7 @@ export interface InitialState {
 
 /**
  * The options from which a `Raft` is created. Ticks are abstract. At the usual 15 ms per tick, the
- * defaults give a heartbeat every 75 ms and an election timeout of 450–750 ms.
+ * defaults give a heartbeat every 105 ms and an election timeout of 450–750 ms.
  */
 export interface RaftOptions {
   readonly self: MemberId;

@@ -20,7 +20,11 @@ export type Tuning = Readonly<typeof DEFAULT_TUNING>;
 export const DEFAULT_TUNING = {
   /** Length of a Raft tick. The heartbeat interval and election timeout are counted in ticks. */
   raftTickMs: 15,
-  heartbeatTicks: 5,
+  /**
+   * The heartbeat interval. It equals the session tick rounded up to Raft ticks, so that the leader
+   * wakes up once for both, and the round that confirms session reports is the regular heartbeat.
+   */
+  heartbeatTicks: 7,
   electionTicksMin: 30,
   electionTicksMax: 50,
   /**

@@ -123,8 +123,8 @@ function shortestElectionMs({ electionTicksMin, raftTickMs }: Tuning): number {
  * election timeout in ticks. Low values cause many elections.
  */
 const RAFT_TIMINGS = [
-  [15, 5, 30, 50],
-  [15, 5, 30, 50],
+  [15, 7, 30, 50],
+  [15, 7, 30, 50],
   [10, 3, 15, 30],
   [20, 2, 10, 20],
   [5, 4, 16, 40],

@@ -437,7 +437,7 @@ interface LeadershipDeps {
  * A follower that has not responded for this many heartbeats may be hung, and is not offered
  * leadership.
  */
-const RESPONSIVE_HEARTBEATS = 4;
+const RESPONSIVE_HEARTBEATS = 3;
 
 /**
  * Manages this member's leadership: starts and stops the leader duties as Raft's role changes, and

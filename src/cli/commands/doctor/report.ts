@@ -346,7 +346,7 @@ const WRITE_STALLED_MS = 450;
 const DISK_LOW_PERCENT = 10;
 /** Minimum recommended file descriptor limit. The common default of 1024 is too low. */
 const FILES_MIN = 10_000;
-/** Event loop lag that triggers a warning: two heartbeat intervals of 75 ms. */
+/** Event loop lag that triggers a warning: a third of the minimum election timeout. */
 const EVENT_LOOP_LAG_MS_MAX = 150;
 const SWAPPED_BYTES = 16 * 1024 * 1024;
 
