@@ -23,6 +23,16 @@ import {
  */
 const FAST_CAMPAIGN_SPREAD_TICKS = 4;
 
+/**
+ * Returns the number of ticks until the leader has been silent for half the minimum election
+ * timeout, or 1 if it has or there is no leader. The rest of the timeout is counted tick by tick,
+ * so that a pause of this member cannot use it up.
+ */
+export function ticksUntilElectionDue(state: ConsensusState): number {
+  if (state.leader === undefined || state.leaderLost) return 1;
+  return Math.max(1, Math.floor(state.options.electionTicksMin / 2) - state.electionTicks);
+}
+
 export function tickElection(state: ConsensusState): void {
   state.electionTicks += 1;
   if (state.fastCampaignTicks !== undefined) tickFastCampaign(state);

@@ -237,6 +237,18 @@ function maybeResign(state: ConsensusState, leader: Leader): void {
   becomeFollower(state, state.term, undefined);
 }
 
+/** Returns the number of ticks until the next heartbeat, or a quorum check that would fail. */
+export function ticksUntilLeaderDue(state: ConsensusState, leader: Leader): number {
+  if (leader.transfer !== undefined) return 1;
+  const { heartbeatTicks, electionTicksMin } = state.options;
+  const checkTicks = isQuorumActive(state, leader)
+    ? Infinity
+    : electionTicksMin - leader.quorumTicks;
+  // A heartbeat that is due is sent with the next Ready, without another tick.
+  const elapsedTicks = leader.heartbeatDue ? 0 : leader.heartbeatTicks;
+  return Math.max(1, Math.min(heartbeatTicks - elapsedTicks, checkTicks));
+}
+
 export function tickLeader(state: ConsensusState, leader: Leader): void {
   leader.heartbeatTicks += 1;
   if (leader.heartbeatTicks >= state.options.heartbeatTicks) leader.heartbeatDue = true;
@@ -267,11 +279,16 @@ function tickQuorum(state: ConsensusState, leader: Leader): void {
   leader.quorumTicks += 1;
   if (leader.quorumTicks < state.options.electionTicksMin) return;
   leader.quorumTicks = 0;
+  const hasQuorum = isQuorumActive(state, leader);
+  for (const progress of leader.progress.values()) progress.recentlyActive = false;
+  if (!hasQuorum) becomeFollower(state, state.term, undefined);
+}
+
+/** Returns whether a quorum has responded since the last quorum check. */
+function isQuorumActive(state: ConsensusState, leader: Leader): boolean {
   const { voterIds } = state.configurations.latest;
   const isActive = (id: MemberId) => id === state.self || leader.progress.get(id)?.recentlyActive;
-  const active = voterIds.filter(isActive).length;
-  for (const progress of leader.progress.values()) progress.recentlyActive = false;
-  if (active < quorumSize(voterIds.length)) becomeFollower(state, state.term, undefined);
+  return voterIds.filter(isActive).length >= quorumSize(voterIds.length);
 }
 
 /**

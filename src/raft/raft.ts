@@ -21,6 +21,7 @@ import {
   stepVoteRequest,
   stepVoteResponse,
   tickElection,
+  ticksUntilElectionDue,
   voteForSelf,
 } from './candidate.js';
 import { describeState } from './debug-format.js';
@@ -45,6 +46,7 @@ import {
   startTransfer,
   stepLeader,
   tickLeader,
+  ticksUntilLeaderDue,
 } from './leader.js';
 import { RAFT_TERM_JUMP_MAX } from './limits.js';
 import type { ProgressMode } from './progress.js';
@@ -155,6 +157,16 @@ export class Raft {
     const { phase } = this.#state;
     if (phase.role !== 'leader') return [];
     return [...phase.progress].map(([id, { matchIndex, mode }]) => ({ id, matchIndex, mode }));
+  }
+
+  /**
+   * The number of ticks that the driver may postpone and then run together, unless an input arrives
+   * first. It is at least 1.
+   */
+  get ticksUntilDue(): number {
+    const state = this.#state;
+    if (state.phase.role === 'leader') return ticksUntilLeaderDue(state, state.phase);
+    return state.forwarded.isInFlight ? 1 : ticksUntilElectionDue(state);
   }
 
   tick(): void {

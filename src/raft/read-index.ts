@@ -105,6 +105,10 @@ export class ForwardedReads {
     this.#lastRequestId = random.below(2 ** 31) * 2 ** 21;
   }
 
+  get isInFlight(): boolean {
+    return this.#inflight.length > 0;
+  }
+
   /** Queues a read. Returns false if the queue is full. */
   add(id: number): boolean {
     if (this.#waiting.length >= RAFT_READS_PENDING_MAX) return false;

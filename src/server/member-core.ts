@@ -153,12 +153,30 @@ export class Core {
     return connection;
   }
 
-  /** Runs one Raft tick, and a session tick when that is due. */
-  tick(): void {
+  /**
+   * Returns how many Raft ticks after the one at `tickedAtMs` work is next due, unless an input
+   * arrives first. Periodic work that is not listed here has no precise deadline, and runs on the
+   * first tick after its interval: at the latest with the next Raft heartbeat.
+   */
+  ticksUntilDue(tickedAtMs: number): number {
+    const { raft, changes, rounds, clients, membershipForwarder } = this.parts;
+    const { raftTickMs, sessionTickMs } = this.#options.tuning;
+    if (changes.count > 0 || membershipForwarder.hasPendingRequests) return 1;
+    const hasSessionWork =
+      raft.role === 'leader' || clients.connections.size > 0 || clients.reports.hasUpdates;
+    const sessionTickAtMs = hasSessionWork ? this.#sessionTickMs + sessionTickMs : Infinity;
+    const deadlineMs = Math.min(clients.reads.nextDeadlineMs, clients.heartbeats.nextDeadlineMs);
+    const dueMs = Math.min(sessionTickAtMs, rounds.retryAtMs, deadlineMs);
+    const ticks = Math.ceil((dueMs - tickedAtMs) / raftTickMs);
+    return Math.max(1, Math.min(ticks, raft.ticksUntilDue));
+  }
+
+  /** Runs `count` Raft ticks, and a session tick when that is due. */
+  tick(count = 1): void {
     const { raft, leadership, integrity, rounds, forwarding, clients } = this.parts;
     const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
-    raft.tick();
+    for (let i = 0; i < count; i++) raft.tick();
     leadership.tick();
     upgrades.tick(nowMs);
     this.#proposeDigestMarker(nowMs);
@@ -175,7 +193,7 @@ export class Core {
   }
 
   #sessionTick(nowMs: number): void {
-    const { leading, clients } = this.parts;
+    const { leading, clients, integrity } = this.parts;
     // Send the session reports before running the leader's duties, so that a leader confirms its
     // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
@@ -187,6 +205,7 @@ export class Core {
     this.#statusAtMs = nowMs;
     clients.callCounts.refresh();
     this.#broadcastStatus();
+    integrity.broadcastDigest();
   }
 
   /** Reports this member's active and disconnected sessions to the leader. */
@@ -544,7 +563,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const setQuarantined = (isOn: boolean): void => leadership.setQuarantined(isOn);
   const quarantine = createQuarantine({ state, changes, intake, host, changed: setQuarantined });
   const integrityDeps = { state, clock, peers, outgoing, intake, quarantine };
-  const integrity = new IntegrityMonitor(integrityDeps, self, tuning.statusMs);
+  const integrity = new IntegrityMonitor(integrityDeps, self);
   const onLeaderChanged = (): void => {
     changes.rewind();
     digestMarkers.restart();

@@ -46,6 +46,7 @@ import {
   type InstalledCheckpoint,
   recoverMember,
 } from './replica/startup-recovery.js';
+import { TickScheduler } from './tick-scheduler.js';
 
 interface MemberDeps {
   readonly log: LogStore;
@@ -66,6 +67,8 @@ interface MemberDeps {
    * cannot restart.
    */
   readonly recordEpochSuperseded?: (laterEpoch: ClusterEpoch) => Promise<unknown>;
+  /** Called whenever ticks are run, with the time by which they were later than planned. */
+  readonly ticked?: (lateMs: number) => void;
 }
 
 const REMOVAL_GRACE_MS = 300;
@@ -83,6 +86,7 @@ export class Member implements Service, TransportHandler {
   readonly #deps: MemberDeps;
   readonly #startedAtMs: number;
   readonly #disk;
+  readonly #ticks: TickScheduler;
   #lastSettledConfig: Configuration | undefined;
   #isLeaving = false;
   #isStepScheduled = false;
@@ -93,7 +97,6 @@ export class Member implements Service, TransportHandler {
    */
   #pendingInstall: InstalledCheckpoint | undefined;
   #isStopped = false;
-  #stopTicking: () => void;
   #fail!: (error: Error) => void;
   /** Resolves with the error when a disk failure or a violated invariant stops the member. */
   readonly failed = new Promise<Error>((resolve) => {
@@ -128,12 +131,22 @@ export class Member implements Service, TransportHandler {
       { limitMs, tickMs },
     );
     this.core = new Core({ ...options, wake: () => this.#wake() });
+    this.#ticks = new TickScheduler(
+      {
+        time: deps.clock,
+        ticksUntilDue: (tickedAtMs) =>
+          this.#disk.health.isIdle ? this.core.ticksUntilDue(tickedAtMs) : 1,
+        tick: (count, lateMs) => {
+          deps.ticked?.(lateMs);
+          this.#runOrStop(() => this.core.tick(count));
+          this.#wake();
+          if (!this.#isStopped) this.#disk.tick(deps.clock.nowMs());
+          conditionLogger.tick(this.core);
+        },
+      },
+      tickMs,
+    );
     deps.transport.start(this);
-    this.#stopTicking = deps.clock.every(options.tuning.raftTickMs, () => {
-      this.#handleInput(() => this.core.tick());
-      if (!this.#isStopped) this.#disk.tick(this.#deps.clock.nowMs());
-      conditionLogger.tick(this.core);
-    });
     this.#wake();
   }
 
@@ -315,7 +328,7 @@ export class Member implements Service, TransportHandler {
   /** Stops processing inputs. The code that opened the log and the transport must close them. */
   stop(): void {
     this.#isStopped = true;
-    this.#stopTicking();
+    this.#ticks.stop();
   }
 
   // ---- Input processing, batched per event-loop iteration ----
@@ -328,12 +341,14 @@ export class Member implements Service, TransportHandler {
 
   #runStep(): void {
     if (!this.#isStepScheduled) return;
+    this.#ticks.catchUp();
     this.#isStepScheduled = false;
     this.#runOrStop(() => {
       this.#perform(this.core.settle());
       const applyEffects = this.#isStopped ? undefined : this.core.apply();
       if (applyEffects !== undefined) this.#perform(applyEffects);
       if (!this.#isStopped) this.core.respondToClients();
+      this.#ticks.plan();
     });
   }
 
@@ -342,6 +357,7 @@ export class Member implements Service, TransportHandler {
    * the end of this event-loop iteration.
    */
   #handleInput(input: () => void): void {
+    this.#ticks.catchUp();
     this.#runOrStop(() => {
       input();
       this.#wake();

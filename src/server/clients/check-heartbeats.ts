@@ -38,11 +38,17 @@ export class CheckHeartbeatSender {
   readonly #usageByKey = new UsageCounter();
   #count = 0;
   #lastNumber: number;
+  #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
   /** `boot` increases with each start of this member and keeps message numbers unique. */
   constructor(state: State, boot: number) {
     this.#state = state;
     this.#lastNumber = firstMessageNumber(boot);
+  }
+
+  /** A lower bound for the deadlines of the pending heartbeats. */
+  get nextDeadlineMs(): number {
+    return this.#nextDeadlineMs;
   }
 
   getUsage(quotaKey: string): ResourceUsage {
@@ -55,6 +61,7 @@ export class CheckHeartbeatSender {
     this.#getOpenBatch().heartbeats.push({ heartbeat, slot, quotaKey });
     this.#usageByKey.add(quotaKey, 1);
     this.#count++;
+    this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
   }
 
   /** Returns the messages to send to the leader now. Called once per session tick. */
@@ -84,10 +91,12 @@ export class CheckHeartbeatSender {
 
   /** Fails the heartbeats that are past their deadline, and drops batches that no client awaits. */
   failOverdue(nowMs: number): void {
+    this.#nextDeadlineMs = Number.POSITIVE_INFINITY;
     for (const [number, batch] of this.#batches) {
       let isAwaited = false;
       for (const { slot } of batch.heartbeats) {
         if (slot.deadlineMs <= nowMs) slot.connection.fail(slot, TIMED_OUT);
+        else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
         isAwaited ||= slot.done === undefined && !slot.connection.isClosed;
       }
       if (!isAwaited) this.#remove(number, batch);

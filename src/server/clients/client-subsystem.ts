@@ -338,6 +338,7 @@ export class ConnectionTicker {
    */
   #broadcastMemberAddresses(nowMs: number): void {
     const { connections, authorizer, members } = this.#deps;
+    if (connections.size === 0) return;
     const allAddresses = members().map(({ status }) => status.clientAddress);
     if (allAddresses.includes('') && nowMs - this.#startedMs < MEMBER_ADDRESSES_WAIT_MS) return;
     const addresses = allAddresses.filter((address) => address !== '').sort();

@@ -226,6 +226,11 @@ export class ReadScheduler {
     for (const earlierSlot of slot.connection.workBefore(slot)) this.fail(earlierSlot, failure);
   }
 
+  /** A lower bound for the deadlines of the pending requests. */
+  get nextDeadlineMs(): number {
+    return this.#nextDeadlineMs;
+  }
+
   /**
    * Fails requests past their deadline and drops those of closed connections. Returns immediately
    * if there are none. A unary read that is ready but waits for its client to consume earlier
@@ -508,10 +513,15 @@ export class ReadIndexRounds {
     for (const callback of callbacks) callback(index);
   }
 
+  /** The time from which `retry` repeats the current round, or Infinity if none is in flight. */
+  get retryAtMs(): number {
+    const isInFlight = this.#currentRoundCallbacks.length > 0;
+    return isInFlight ? this.#attemptStartedAtMs + this.#retryMs : Number.POSITIVE_INFINITY;
+  }
+
   /** Retries the current round if it has had no response for `retryMs`, or has failed. */
   retry(nowMs: number): void {
-    if (this.#currentRoundCallbacks.length > 0 && nowMs - this.#attemptStartedAtMs >= this.#retryMs)
-      this.#attempt(nowMs);
+    if (nowMs >= this.retryAtMs) this.#attempt(nowMs);
   }
 
   /**

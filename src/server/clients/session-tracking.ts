@@ -249,14 +249,19 @@ export class SessionReporter {
     return this.confirmationAgeMs(nowMs) <= CONFIRMATION_AGE_MS_MAX;
   }
 
+  /** True if there are touches or disconnects that the leader has not confirmed yet. */
+  get hasUpdates(): boolean {
+    return this.#touched.size > 0 || this.#closed.size > 0 || this.#pendingTouches.length > 0;
+  }
+
   /**
    * Returns whether a report should be sent: there are updates, or the leader needs to be confirmed
-   * again.
+   * again. An empty report is not repeated on the next tick, because its reply normally takes that
+   * long, unless the last confirmation is getting old.
    */
   isDue(nowMs: number): boolean {
-    const hasUpdates =
-      this.#touched.size > 0 || this.#closed.size > 0 || this.#pendingTouches.length > 0;
-    return hasUpdates || this.confirmationAgeMs(nowMs) >= CONFIRMATION_INTERVAL_MS;
+    const intervals = this.#sent.length > 0 ? 2 : 1;
+    return this.hasUpdates || this.confirmationAgeMs(nowMs) >= intervals * CONFIRMATION_INTERVAL_MS;
   }
 
   touch(session: SessionId, epoch: number, nowMs: number): void {

@@ -89,6 +89,11 @@ export class DiskHealth {
     return this.#isStalled;
   }
 
+  /** True if there is nothing to time. Otherwise `tick` must be called on every tick. */
+  get isIdle(): boolean {
+    return this.#writes.length === 0 && !this.#isStalled;
+  }
+
   /** How long the oldest write in flight has been waiting. */
   get waitingMs(): number {
     const oldestWrite = this.#writes[0];

@@ -58,18 +58,14 @@ const FIRST_COMPARISON_TIMEOUT_MS = 2_000;
 export class IntegrityMonitor {
   readonly #deps: IntegrityMonitorDeps;
   readonly #self: MemberId;
-  readonly #broadcastIntervalMs: number;
   readonly #comparison: DigestComparison;
   #divergence: Divergence | undefined;
-  #lastBroadcastAtMs = 0;
   #leaderChangedAtMs = 0;
 
-  /** `broadcastIntervalMs` is the interval at which the latest digest is resent. */
-  constructor(deps: IntegrityMonitorDeps, self: MemberId, broadcastIntervalMs: number) {
+  constructor(deps: IntegrityMonitorDeps, self: MemberId) {
     const { peers, clock } = deps;
     this.#deps = deps;
     this.#self = self;
-    this.#broadcastIntervalMs = broadcastIntervalMs;
     this.#comparison = new DigestComparison({
       self,
       voters: () => peers.voters,
@@ -104,7 +100,7 @@ export class IntegrityMonitor {
 
   onMarkerApplied(revision: Revision): void {
     this.#comparison.record(this.#self, revision, this.#deps.state.tree.digest());
-    this.#broadcastDigest();
+    this.broadcastDigest();
   }
 
   onDigestReport(from: MemberId, { format, revision, digest }: DigestReport): void {
@@ -122,7 +118,6 @@ export class IntegrityMonitor {
 
   tick(nowMs: number): void {
     this.#updateDivergence(nowMs);
-    if (nowMs - this.#lastBroadcastAtMs >= this.#broadcastIntervalMs) this.#broadcastDigest();
   }
 
   /**
@@ -146,11 +141,10 @@ export class IntegrityMonitor {
   }
 
   /**
-   * Sends the latest digest to all peers. It is repeated because messages can be lost. A
-   * quarantined member's digest is meaningless and not sent.
+   * Sends the latest digest to all peers. It is repeated with the periodic status, because messages
+   * can be lost. A quarantined member's digest is meaningless and not sent.
    */
-  #broadcastDigest(): void {
-    this.#lastBroadcastAtMs = this.#deps.clock.nowMs();
+  broadcastDigest(): void {
     const { latest } = this.#comparison;
     if (latest === undefined || this.#deps.quarantine.isOn) return;
     const report = { type: 'digest', format: DIGEST_FORMAT, ...latest } as const;

@@ -344,6 +344,10 @@ export class MembershipRequestForwarder {
     pendingRequest?.respond(response);
   }
 
+  get hasPendingRequests(): boolean {
+    return this.#pendingRequests.size > 0;
+  }
+
   tick(nowMs: number): void {
     for (const [number, { respond, deadlineMs }] of this.#pendingRequests) {
       if (nowMs < deadlineMs) continue;

@@ -230,6 +230,16 @@ describe('age of the last leader confirmation', () => {
     expect(reports.isDue(1_500)).toBe(true);
   });
 
+  it('an unanswered empty report is repeated only once the last confirmation is 600 ms old', () => {
+    const { reports } = new Fixture();
+    reports.confirm(replyTo(reports.build(1_000)[0]!));
+    reports.build(1_300);
+    expect(reports.isDue(1_599)).toBe(false);
+    expect(reports.isDue(1_600)).toBe(true);
+    reports.build(1_600);
+    expect(reports.isDue(1_700)).toBe(true);
+  });
+
   it('a late leader reply to an older session report does not make the last leader contact look older', () => {
     const { reports } = new Fixture();
     const early = reports.build(1_000)[0]!;
