@@ -470,6 +470,7 @@ async function assemble(
     sessionEnded: (cause) => countSessionEnd(metrics, cause),
     accessDenied: createDenialLogger({ logger: config.logger, metrics, clock: shared.time }),
     pushed: (ms) => metrics.pushLag(ms / 1000),
+    ticked: metrics.eventLoopLag,
     recordEpochSuperseded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
 }

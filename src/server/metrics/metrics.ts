@@ -4,7 +4,9 @@
  * per scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { RecentMax, registerCustomMetric, type Sample } from './custom-collector.js';
+import { registerEventLoopLag } from './event-loop-lag.js';
 import { METRIC_TABLE } from './metric-definitions.js';
 import type { ScrapeSnapshot } from './scrape-snapshot.js';
 import { type CompletedRequest, SlowRequests } from './slow-requests.js';
@@ -32,7 +34,13 @@ export function createMetrics(version = 'unknown') {
   const certificate = registerCertificate(registry);
   const backups = registerBackups(registry);
   const events = createEventMetrics(registry);
-  collectDefaultMetrics({ register: registry, prefix: PREFIX });
+  // prom-client's event loop monitor cannot be disabled, so it gets the longest possible interval.
+  collectDefaultMetrics({
+    register: registry,
+    prefix: PREFIX,
+    eventLoopMonitoringPrecision: TIMER_MS_MAX,
+  });
+  const eventLoopLag = registerEventLoopLag(registry, PREFIX);
   for (const name of MISNAMED_DEFAULT_METRICS) registry.removeSingleMetric(name);
   const buildInfoOptions = {
     name: 'rollcall_build_info',
@@ -48,6 +56,7 @@ export function createMetrics(version = 'unknown') {
     /** Records a request that took longer than SLOW_REQUEST_MS. */
     slow: (request: CompletedRequest): void => slowRequestLog.record(request, Date.now()),
     slowest: slowRequestLog,
+    eventLoopLag,
     ...listenerMetrics,
     /** Sets the source of the certificate metrics. Called if the member has a certificate. */
     certificate,

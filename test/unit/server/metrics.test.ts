@@ -23,6 +23,17 @@ test('a metrics scrape reflects the current state of the member', async () => {
   expect(await metrics.registry.metrics()).toContain('rollcall_raft_term 8\n');
 });
 
+test('a scrape reports the event loop lag since the previous scrape', async () => {
+  const metrics = createMetrics();
+  metrics.setSource(() => SAMPLE_SCRAPE);
+  for (const lagMs of [0, 0, 2]) metrics.eventLoopLag(lagMs);
+  const text = await metrics.registry.metrics();
+  expect(text).toContain('rollcall_nodejs_eventloop_lag_p50_seconds 0.000001\n');
+  expect(text).toContain('rollcall_nodejs_eventloop_lag_p99_seconds 0.002\n');
+  expect(text).toContain('rollcall_nodejs_eventloop_lag_max_seconds 0.002\n');
+  expect(await metrics.registry.metrics()).toContain('eventloop_lag_max_seconds 0\n');
+});
+
 test('a scrape reports a service below its expected count as degraded, and counts departures by reason', async () => {
   const metrics = createMetrics();
   metrics.setSource(() => SAMPLE_SCRAPE);
