@@ -12,3 +12,9 @@ export const SEMAPHORE_LIMIT_MAX = 1_000;
  * is shorter than usual, so that a bad rollout can be rolled back within seconds.
  */
 export const EARLY_CALL_REPORT_MS = 1_000;
+/**
+ * Idle time after which the operating system probes a connection to a member (TCP keepalive). The
+ * member's kernel responds, with a reset if it has lost the connection, so probes cost the member's
+ * process nothing. One second is the shortest time that can be set.
+ */
+export const TCP_KEEPALIVE_MS = 1_000;

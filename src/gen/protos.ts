@@ -1095,6 +1095,7 @@ message StreamRequest {
   uint64 acked_seq = 2;
   uint64 touch = 3;
   CallReport calls = 4;
+  bool bookmark_on_touch = 5;
 }
 message StreamOperation {
   uint64 id = 1;

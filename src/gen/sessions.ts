@@ -172,6 +172,12 @@ export interface StreamRequest {
   readonly touch: number;
   /** Call statistics collected by the client, sent at most every ten seconds. */
   readonly calls: CallReport | undefined;
+  /**
+   * If true, the member stops sending periodic bookmarks on this stream, and sends one with each
+   * touch acknowledgement instead. Events are not delayed. This is cheaper for a client that does
+   * not need to know promptly whether its watches are live.
+   */
+  readonly bookmarkOnTouch: boolean;
 }
 
 export interface StreamOperation {

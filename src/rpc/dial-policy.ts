@@ -7,6 +7,8 @@
  *   retry is requested only after the backoff, and only by a client that still needs it.
  * - grpc-js never cancels an unanswered connection attempt, as to a dead machine or, with TLS, a
  *   hung process. Such attempts kept programs alive for minutes after they had finished.
+ *
+ * It can also enable TCP keepalive, for which grpc-js has no option.
  */
 import type { experimental } from '@grpc/grpc-js';
 
@@ -17,6 +19,9 @@ import type { experimental } from '@grpc/grpc-js';
 type GrpcJs = Pick<typeof import('@grpc/grpc-js'), 'experimental' | 'connectivityState'>;
 type Subchannel = experimental.SubchannelInterface;
 type Policy = experimental.LoadBalancer;
+
+/** The channel option that enables TCP keepalive. Its value is the idle time in milliseconds. */
+export const TCP_KEEPALIVE_OPTION = 'rollcall.tcp_keepalive_ms';
 
 const POLICY_NAME = 'rollcall_while_wanted';
 /**
@@ -121,7 +126,10 @@ function createAbortableDecorator({
     }
   }
   return (create) => (originalAddress, options) => {
-    const address = { ...originalAddress };
+    // grpc-js passes the address object to `net.connect`, so it can carry socket options.
+    const keepAliveInitialDelay: number | undefined = options[TCP_KEEPALIVE_OPTION];
+    const keepAlive = keepAliveInitialDelay !== undefined;
+    const address = { ...originalAddress, keepAlive, keepAliveInitialDelay };
     const subchannel = create(address, options);
     const realSubchannel = subchannel.getRealSubchannel();
     const attempts = attemptsBySubchannel.get(realSubchannel) ?? new ConnectAttempts(address);

@@ -364,6 +364,11 @@ export interface TouchRequest {
   readonly number: number;
 }
 
+/** Replaces the connection's periodic bookmarks with one after each `touched` response. */
+interface BookmarkOnTouchRequest {
+  readonly type: 'bookmarkOnTouch';
+}
+
 /**
  * Heartbeat of a managed health check whose result has not changed. It restarts the check's TTL at
  * the leader without a log entry, and has the outcome `done` once a quorum has confirmed that
@@ -419,6 +424,7 @@ export type Request =
   | ShareSessionRequest
   | ReadRequest
   | TouchRequest
+  | BookmarkOnTouchRequest
   | CheckHeartbeatRequest
   | CallsReport
   | WatchStart

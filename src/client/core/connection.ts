@@ -254,12 +254,13 @@ export class Connection {
   /** Sends pending operations and session heartbeats until the stream signals backpressure. */
   #send(nowMs: number): void {
     const { sessionManager } = this;
+    const bookmarkOnTouch = sessionManager.config.isForRegistrations === true;
     while (this.#stream.canSend) {
       const operations = this.#takeNextOperations(nowMs);
       const touch = sessionManager.takeTouch(nowMs);
       if (operations.length === 0 && touch === 0) return;
       const ackedSeq = sessionManager.isAttached ? this.#outbox.ackedSeq : 0;
-      this.#stream.send({ operations, ackedSeq, touch });
+      this.#stream.send({ operations, ackedSeq, touch, ...(bookmarkOnTouch && { bookmarkOnTouch }) });
     }
   }
 
@@ -430,7 +431,7 @@ export class Connection {
   #resetStreamState(): void {
     this.#outbox.rewind();
     this.watches.onDetached();
-    this.sessionManager.onDetached();
+    this.sessionManager.onDetached(this.#time.nowMs());
   }
 
   #dropStream(): void {
@@ -508,14 +509,19 @@ export class Connection {
     );
   }
 
+  /** True if the member sends periodic bookmarks, so that their absence indicates a failure. */
+  get #expectsBookmarks(): boolean {
+    return this.watches.size > 0 && this.sessionManager.config.isForRegistrations !== true;
+  }
+
   /**
    * Probes a member that has gone quiet while watches or the session depend on it. A hung member
    * does not respond, which triggers failover.
    */
   #probeMemberIfQuiet(nowMs: number, wasProcessPaused: boolean): void {
-    const hasWatches = this.watches.size > 0;
-    if (hasWatches) this.watches.checkStaleness();
-    const needsLiveMember = hasWatches || nowMs >= this.sessionManager.probeDueMs;
+    const expectsBookmarks = this.#expectsBookmarks;
+    if (expectsBookmarks) this.watches.checkStaleness();
+    const needsLiveMember = expectsBookmarks || nowMs >= this.sessionManager.probeDueMs;
     // A member reports only once that it has lost the leader. If no other member was reachable at
     // that moment, the failover failed, so retry it here.
     if (needsLiveMember || this.#isAwaitingResponse) this.#stream.failOverIfLeaderless();
@@ -557,7 +563,7 @@ export class Connection {
     if (this.#stream.isOpen) {
       const checkTimes = [Math.max(this.#stream.activity.probeDueMs, sessionManager.probeDueMs)];
       if (!isInUse) checkTimes.push(this.#lastUsedAtMs + IDLE_TIMEOUT_MS);
-      if (this.watches.size > 0) checkTimes.push(this.#stream.activity.getNextCheckMs(nowMs));
+      if (this.#expectsBookmarks) checkTimes.push(this.#stream.activity.getNextCheckMs(nowMs));
       deadlines.push(Math.max(soonestMs, Math.min(...checkTimes)));
     }
     this.#timer.fireBy(Math.min(...deadlines));

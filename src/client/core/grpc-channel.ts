@@ -19,6 +19,7 @@ import { realTimers } from '../../lib/time/system-clock.js';
 import { type ClusterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
+import { TCP_KEEPALIVE_OPTION } from '../../rpc/dial-policy.js';
 import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import {
@@ -31,6 +32,7 @@ import {
   classifyMemberCertificateError,
   describeMemberTlsError,
 } from '../../security/tls/error-messages.js';
+import { TCP_KEEPALIVE_MS } from '../limits.js';
 import { runOutsideContext } from './async-context.js';
 import type {
   Channel,
@@ -62,6 +64,7 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   // timer fires before the ping is even sent and kills a healthy connection.
   'grpc.keepalive_timeout_ms': 20_000,
   'grpc.keepalive_permit_without_calls': 1,
+  [TCP_KEEPALIVE_OPTION]: TCP_KEEPALIVE_MS,
   'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
   'grpc.enable_retries': 0,
   'grpc-node.flow_control_window': 1024 * 1024,

@@ -4,7 +4,7 @@
  */
 import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
-import { CLOCK_RATE_ERROR } from '../limits.js';
+import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
 import type { Entropy } from './entropy.js';
 import { ObservableValue } from './observable.js';
@@ -19,6 +19,22 @@ export interface SessionTiming {
    * nothing, which wait for the cluster to report the loss.
    */
   readonly expiresLocally: boolean;
+  /** See `SessionConfig`. */
+  readonly isForRegistrations?: boolean | undefined;
+}
+
+/**
+ * Returns whether TCP keepalive alone protects the session from its grace period. The grace period
+ * starts when a member sees the connection close, even if the client's side is still open. The
+ * client must then detect that and reattach in time, for which it needs no heartbeats if the grace
+ * period is long enough. Other sessions than those of registrations always need them, because they
+ * must be SUSPENDED before their locks can be released.
+ */
+export function reliesOnTcpKeepalive({
+  isForRegistrations,
+  graceMs,
+}: Pick<SessionTiming, 'isForRegistrations' | 'graceMs'>): boolean {
+  return isForRegistrations === true && graceMs >= 2 * TCP_KEEPALIVE_MS;
 }
 
 export type LocalSessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST';
@@ -33,10 +49,11 @@ const PENDING_TOUCHES_MAX = 16;
  * (touches) are acknowledged, and SUSPENDED after min(timeout, grace period) without an
  * acknowledgement. It is LOST when the cluster reports so or after the timeout. Both durations are
  * shortened by the maximum clock rate error, so that the client gives up before any leader could
- * have expired the session and released its nodes (S13).
+ * have expired the session and released its nodes (S13). For a session that relies on TCP
+ * keepalive, the time until SUSPENDED starts when a heartbeat is due or the connection is lost.
  *
- * Invariant: every deadline counts from when the last acknowledged heartbeat was sent, never from
- * when the acknowledgement arrived.
+ * Invariant: deadlines count from when the last acknowledged heartbeat was sent, never from when
+ * the acknowledgement arrived.
  *
  * A request to open a session may wait for a leader for longer than the timeout. That session is
  * alive, but the clock would immediately declare it lost, along with its first writes. A session is
@@ -53,6 +70,8 @@ export class SessionStateTracker {
    */
   isUsable: boolean;
   #lastTouchAtMs: number;
+  /** Time at which the session lost its connection, or Infinity while it is attached. */
+  #detachedAtMs = Number.POSITIVE_INFINITY;
   #touchCount = 0;
   #pendingTouches: { readonly number: number; readonly sentAtMs: number }[] = [];
 
@@ -69,9 +88,12 @@ export class SessionStateTracker {
 
   /**
    * Heartbeat interval: one third of the session timeout or the grace period, whichever is shorter.
+   * A session that relies on TCP keepalive ignores the grace period while its heartbeats are
+   * acknowledged.
    */
   get touchIntervalMs(): number {
-    return this.#shortestTimeoutMs / 3;
+    const ignoresGrace = reliesOnTcpKeepalive(this.timing) && this.#pendingTouches.length === 0;
+    return (ignoresGrace ? this.timing.timeoutMs : this.#shortestTimeoutMs) / 3;
   }
 
   get touchDueMs(): number {
@@ -113,7 +135,12 @@ export class SessionStateTracker {
   onAttached(sentAtMs: number, nowMs: number): void {
     this.#pendingTouches = [];
     this.#lastTouchAtMs = sentAtMs;
+    this.#detachedAtMs = Number.POSITIVE_INFINITY;
     this.#recordAck(sentAtMs, nowMs);
+  }
+
+  onDetached(nowMs: number): void {
+    this.#detachedAtMs = Math.min(this.#detachedAtMs, nowMs);
   }
 
   markLost(): void {
@@ -140,7 +167,10 @@ export class SessionStateTracker {
   // Deadlines are compared as absolute times, not durations. Floating-point sums and differences
   // round differently, and a timer that fires at a deadline must find it expired.
   get #suspendAtMs(): number {
-    return this.lastAckedTouchAtMs + this.#shortestTimeoutMs * (1 - CLOCK_RATE_ERROR);
+    const waitMs = this.#shortestTimeoutMs * (1 - CLOCK_RATE_ERROR);
+    if (!reliesOnTcpKeepalive(this.timing)) return this.lastAckedTouchAtMs + waitMs;
+    const touchDueMs = this.lastAckedTouchAtMs + this.timing.timeoutMs / 3;
+    return Math.min(Math.min(touchDueMs, this.#detachedAtMs) + waitMs, this.#lostAtMs);
   }
 
   get #lostAtMs(): number {
@@ -170,6 +200,11 @@ export interface SessionConfig {
    * so the client never expires it by its own clock.
    */
   readonly isLazy: boolean;
+  /**
+   * True if the session owns only instances, and its connection watches only their nodes. Nothing
+   * depends on these watches being live, so bookmarks are needed only as often as heartbeats.
+   */
+  readonly isForRegistrations?: boolean | undefined;
   /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
   readonly previousAttempt?: UnconfirmedSession | undefined;
 }
@@ -286,9 +321,9 @@ export class SessionManager {
     this.#attachState = 'attached';
     this.#rejectionCount = 0;
     this.id = session;
-    const expiresLocally = !this.config.isLazy;
+    const { isLazy, isForRegistrations } = this.config;
     this.#tracker ??= new SessionStateTracker(
-      { timeoutMs, graceMs, expiresLocally },
+      { timeoutMs, graceMs, expiresLocally: !isLazy, isForRegistrations },
       this.#handshakeSentAtMs,
     );
     this.#tracker.onAttached(this.#handshakeSentAtMs, nowMs);
@@ -308,7 +343,8 @@ export class SessionManager {
   }
 
   /** Records that the stream has ended, so the session is no longer attached. */
-  onDetached(): void {
+  onDetached(nowMs: number): void {
+    this.#tracker?.onDetached(nowMs);
     if (this.isHandshaking)
       this.#unansweredHandshakes = Math.min(
         this.#unansweredHandshakes + 1,

@@ -43,6 +43,8 @@ import type { ServerCall } from './wire/server-call.js';
 
 type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
 
+const BOOKMARK_ON_TOUCH: Request = { type: 'bookmarkOnTouch' };
+
 /** An operation that is waiting for its response. */
 interface PendingOperation extends ResponseContext {
   readonly startedMs: number;
@@ -108,6 +110,7 @@ export class SessionStream extends AttachedCall {
     const requests: Request[] = [];
     const previousPendingCount = this.#pending.size;
     const now = this.context.deps.nowMs();
+    if (frame.bookmarkOnTouch) requests.push(BOOKMARK_ON_TOUCH);
     for (const operation of frame.operations) this.#accept(operation, requests, now);
     const error = this.#acknowledge(frame.ackedSeq);
     if (error !== undefined) return this.fail(error);

@@ -78,7 +78,7 @@ export function createClientSubsystem(
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
   const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
-  const intake = new RequestAdmission({ ...deps, ...sharedComponents, authzPrecheck }, limits);
+  const intake = new RequestAdmission({ ...deps, ...sharedComponents, authzPrecheck, ticker }, limits);
   return {
     ...sharedComponents,
     ...catalogViews,
@@ -262,6 +262,13 @@ export class ConnectionTicker {
     if (this.#isStale) this.#sendStaleness(connection, nowMs);
   }
 
+  /** Adds a bookmark to a heartbeat acknowledgement, if the client has requested that. */
+  onTouchAcked(connection: ClientConnection): void {
+    if (!connection.bookmarksOnTouch || connection.isStale) return;
+    const { clock, state } = this.#deps;
+    if (!this.#computeIsStale(clock.nowMs())) connection.sendBookmark(state.tree.revision);
+  }
+
   tick(nowMs: number): void {
     this.#deps.reads.sweep(nowMs);
     for (const slot of this.#deps.changes.takeOverdue(nowMs)) {
@@ -328,8 +335,7 @@ export class ConnectionTicker {
     if (this.#isStale || nowMs - this.#bookmarkAtMs < this.#bookmarkMs) return;
     this.#bookmarkAtMs = nowMs;
     for (const connection of connections)
-      if (connection.watches.size > 0 && connection.canRespond)
-        connection.push({ type: 'bookmark', revision });
+      if (!connection.bookmarksOnTouch) connection.sendBookmark(revision);
   }
 
   /**

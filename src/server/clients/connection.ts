@@ -85,6 +85,8 @@ export class ClientConnection implements Attachment, Subscriber {
   readonly isInternal: boolean;
   /** The member addresses that were last sent to this client. */
   members: MemberAddresses | undefined;
+  /** If true, bookmarks accompany heartbeat acknowledgements instead of being sent periodically. */
+  bookmarksOnTouch = false;
   readonly binding: SessionBinding;
   /** The connection's active watches, maintained by the watch hub. */
   readonly watches = new Map<number, Watch>();
@@ -382,6 +384,11 @@ export class ClientConnection implements Attachment, Subscriber {
     if (!this.canRespond) return;
     this.push({ type: 'live', revision });
     this.#isStale = false;
+  }
+
+  /** Confirms that the watches have received all events up to `revision`, unless they lag. */
+  sendBookmark(revision: Revision): void {
+    if (this.watches.size > 0 && this.canRespond) this.push({ type: 'bookmark', revision });
   }
 
   /**

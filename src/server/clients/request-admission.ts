@@ -65,6 +65,7 @@ export interface RequestAdmissionDeps {
   readonly heartbeats: CheckHeartbeatSender;
   readonly sessions: Pick<SessionTracker, 'attached'>;
   readonly watches: WatchHub;
+  readonly ticker: { onTouchAcked(connection: ClientConnection): void };
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
   readonly authorizer: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
   readonly authzPrecheck: AuthzPrecheck;
@@ -138,6 +139,9 @@ export class RequestAdmission {
         return this.#read(connection, request);
       case 'touch':
         return this.#touch(connection, request.number);
+      case 'bookmarkOnTouch':
+        connection.bookmarksOnTouch = true;
+        return;
       case 'checkHeartbeat':
         return this.#checkHeartbeat(connection, request);
       case 'calls':
@@ -256,7 +260,9 @@ export class RequestAdmission {
     const { session } = connection.binding;
     if (session === NO_SESSION) return;
     this.#deps.reports.awaitTouch(connection, session, (isAlive) => {
-      if (isAlive) connection.pushUrgent({ type: 'touched', number });
+      if (!isAlive) return;
+      connection.pushUrgent({ type: 'touched', number });
+      this.#deps.ticker.onTouchAcked(connection);
     });
   }
 
