@@ -96,7 +96,8 @@ export class Connection implements CallConnection {
   readonly #shared: SharedServerState;
   readonly #session: ServerHttp2Session;
   readonly #socket: Socket;
-  #timer: NodeJS.Timeout;
+  /** Set while a keepalive ping is waiting for its response. */
+  #pingTimer: NodeJS.Timeout | undefined;
   #bytesRead = 0;
   #bytesWritten = 0;
   /** Whether the connection had unsent data at the last check. */
@@ -136,10 +137,9 @@ export class Connection implements CallConnection {
     this.#shared = serverState;
     this.#session = session;
     this.#socket = socket;
-    this.#timer = this.#scheduleCheck();
     session.on('stream', (stream, headers) => this.#onStream(stream, headers));
     session.on('close', () => {
-      clearTimeout(this.#timer);
+      clearTimeout(this.#pingTimer);
       sendBudget.close();
     });
   }
@@ -239,18 +239,12 @@ export class Connection implements CallConnection {
     });
   }
 
-  #scheduleCheck(): NodeJS.Timeout {
-    return setTimeout(
-      () => this.#checkActivity(),
-      this.options.everyMs / CHECKS_PER_KEEPALIVE,
-    ).unref();
-  }
-
   /**
    * Checks for slow and idle clients. Only idle connections are pinged: a client with a session
    * sends heartbeats anyway, and pings would double the cost of an idle session.
    */
-  #checkActivity(): void {
+  checkActivity(): void {
+    if (this.#pingTimer !== undefined) return;
     // The member's total send buffer is exhausted, so evict clients that read almost nothing.
     if (this.#isSlowClient() && this.options.sendBufferBudget.share === 0) return this.abort();
     const { bytesRead } = this.#socket;
@@ -262,7 +256,6 @@ export class Connection implements CallConnection {
       (isStandbyConnection ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1
     )
       this.#sendPing();
-    else this.#timer.refresh();
   }
 
   /**
@@ -286,8 +279,8 @@ export class Connection implements CallConnection {
       // A ping error means that the connection was closed in the meantime, so there is nothing left
       // to monitor.
       if (error !== null) return;
-      clearTimeout(this.#timer);
-      this.#timer = this.#scheduleCheck();
+      clearTimeout(this.#pingTimer);
+      this.#pingTimer = undefined;
     });
   }
 
@@ -297,7 +290,10 @@ export class Connection implements CallConnection {
    */
   #awaitPingAck(steps: number): void {
     const onStepElapsed = (): void => (steps > 1 ? this.#awaitPingAck(steps - 1) : this.abort());
-    this.#timer = setTimeout(onStepElapsed, this.options.timeoutMs / PING_TIMEOUT_STEPS).unref();
+    this.#pingTimer = setTimeout(
+      onStepElapsed,
+      this.options.timeoutMs / PING_TIMEOUT_STEPS,
+    ).unref();
   }
 }
 
@@ -317,6 +313,11 @@ export class WireServer {
   readonly #routes = new Map<string, Route>();
   readonly #shared: SharedServerState;
   readonly #connections = new Set<Connection>();
+  /**
+   * Checks the activity of all connections, while there are any. A timer for each connection would
+   * wake the process almost as often as its heartbeats do.
+   */
+  #activityTimer: NodeJS.Timeout | undefined;
   #onEmpty: () => void = () => {};
 
   constructor(options: WireServerOptions) {
@@ -346,10 +347,23 @@ export class WireServer {
     session.on('error', () => {});
     const connection = new Connection({ session, socket, ...client }, this.#shared, this.#options);
     this.#connections.add(connection);
-    session.on('close', () => {
-      this.#connections.delete(connection);
-      if (this.#connections.size === 0) this.#onEmpty();
-    });
+    this.#activityTimer ??= setInterval(
+      this.#checkActivity,
+      this.#options.everyMs / CHECKS_PER_KEEPALIVE,
+    ).unref();
+    session.on('close', () => this.#remove(connection));
+  }
+
+  readonly #checkActivity = (): void => {
+    for (const connection of this.#connections) connection.checkActivity();
+  };
+
+  #remove(connection: Connection): void {
+    this.#connections.delete(connection);
+    if (this.#connections.size > 0) return;
+    clearInterval(this.#activityTimer);
+    this.#activityTimer = undefined;
+    this.#onEmpty();
   }
 
   /**
