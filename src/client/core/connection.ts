@@ -37,7 +37,12 @@ import {
   withOutcome,
 } from './operation.js';
 import { Outbox } from './outbox.js';
-import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
+import {
+  logSessionStateChanges,
+  needsStandby,
+  type SessionConfig,
+  SessionManager,
+} from './session.js';
 import { SessionStream, type SessionStreamDeps, SILENCE_CHECK_MS } from './session-stream.js';
 import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './timers.js';
 import { isSignal, validateTimeout } from './validate-arguments.js';
@@ -243,9 +248,10 @@ export class Connection {
   }
 
   #connect(nowMs: number): void {
+    const { failFast, clientState, session } = this.#options;
+    if (needsStandby(session)) clientState.keepStandby();
     const waitMs = this.#stream.connect(nowMs);
     if (this.#stream.isOpen) return;
-    const { failFast, clientState } = this.#options;
     if (failFast && clientState.haveAllEndpointsFailed)
       this.#outbox.giveUpAll((outcome) => unreachableError(outcome, clientState.lastError));
     this.#timer.fireBy(nowMs + waitMs);
@@ -260,7 +266,12 @@ export class Connection {
       const touch = sessionManager.takeTouch(nowMs);
       if (operations.length === 0 && touch === 0) return;
       const ackedSeq = sessionManager.isAttached ? this.#outbox.ackedSeq : 0;
-      this.#stream.send({ operations, ackedSeq, touch, ...(bookmarkOnTouch && { bookmarkOnTouch }) });
+      this.#stream.send({
+        operations,
+        ackedSeq,
+        touch,
+        ...(bookmarkOnTouch && { bookmarkOnTouch }),
+      });
     }
   }
 

@@ -3,6 +3,9 @@
  * failover from a dead or hung member needs no dial. When the active connection is abandoned, every
  * stream on it is notified once. The first stream to detect a failure triggers the failover for
  * all.
+ *
+ * A client that only keeps instances registered has time to dial when it fails over. It has a
+ * standby only temporarily, while its member looks unhealthy and after a failover.
  */
 import type { MemberInfo } from '../../gen/index.js';
 import { backoffDelayMs } from '../../lib/backoff.js';
@@ -73,6 +76,11 @@ const URGENT_STANDBY_JITTER_MS = 1_000;
  * event loop is lagging, about one minute in total.
  */
 const STANDBY_DEFERRALS_MAX = 12;
+/**
+ * How long a client without a permanent standby connection wants one after a sign of failure. It is
+ * enough to dial it with jitter and to rebalance.
+ */
+const TEMPORARY_STANDBY_MS = 3 * STANDBY_JITTER_MS;
 
 interface MemberLink {
   readonly channel: Channel;
@@ -109,6 +117,8 @@ export class MemberConnections {
   readonly #options: MemberConnectionsOptions;
   readonly #listeners = new Set<(channel: Channel, isHealthy: boolean) => void>();
   readonly #timer: DeadlineTimer;
+  /** Time until which the client wants a standby connection, or Infinity if it always does. */
+  #standbyWantedUntilMs = Number.NEGATIVE_INFINITY;
   /** Earliest time at which a new standby connection may be dialed. */
   #standbyDueMs = Number.NEGATIVE_INFINITY;
   /** True if the active member has looked unhealthy since the standby dial was last scheduled. */
@@ -162,9 +172,21 @@ export class MemberConnections {
     return this.#standby?.isConnected === true ? this.#standby.channel : undefined;
   }
 
+  /** Keeps a standby connection from now on, for a stream that must fail over without delay. */
+  keepStandby(): void {
+    if (this.#standbyWantedUntilMs === Number.POSITIVE_INFINITY) return;
+    this.#standbyWantedUntilMs = Number.POSITIVE_INFINITY;
+    if (this.#active?.firstResponseAtMs !== undefined) this.#ensureStandby();
+  }
+
+  #wantStandbyTemporarily(nowMs: number): void {
+    this.#standbyWantedUntilMs = Math.max(this.#standbyWantedUntilMs, nowMs + TEMPORARY_STANDBY_MS);
+  }
+
   /** Dials the standby connection sooner, because a failover may be needed. */
   expediteStandby(): void {
     const nowMs = this.#options.time.nowMs();
+    this.#wantStandbyTemporarily(nowMs);
     // Pick the random delay only once. Picking it on every call and keeping the earliest would make
     // all clients dial almost immediately.
     if (this.#standbyDueMs > nowMs + URGENT_STANDBY_JITTER_MS)
@@ -291,7 +313,10 @@ export class MemberConnections {
     const nowMs = this.#options.time.nowMs();
     this.#active = undefined;
     this.lastError = link.rejection ?? error;
-    if (link.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
+    if (link.firstResponseAtMs !== undefined) {
+      this.cluster.recordContact(nowMs);
+      this.#wantStandbyTemporarily(nowMs);
+    }
     this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
     this.#countFlap(link, nowMs);
     const fields = { event: 'connection.failed', endpoint, error };
@@ -320,7 +345,10 @@ export class MemberConnections {
 
   /** Swaps the active and standby connections, both of which are healthy, to rebalance clients. */
   #swapWithStandby(activeLink: MemberLink, standbyLink: MemberLink): void {
-    this.cluster.recordContact(this.#options.time.nowMs());
+    const nowMs = this.#options.time.nowMs();
+    this.cluster.recordContact(nowMs);
+    // The previous connection must stay open until its sessions have reattached.
+    this.#wantStandbyTemporarily(nowMs);
     this.#active = standbyLink;
     this.#standby = activeLink;
     activeLink.firstResponseAtMs = undefined;
@@ -386,6 +414,7 @@ export class MemberConnections {
         finishDial();
         this.#preferFasterDial(link);
         this.#identifyMember(link);
+        this.#closeStandbyIfUnwanted();
       },
       onFailed: (error) => this.#onLinkFailed(link, error),
     });
@@ -423,6 +452,7 @@ export class MemberConnections {
     }
     const addresses = members.length > 0 ? getClientAddresses(members) : this.#pendingAddresses;
     if (addresses !== undefined) this.updateMembers(addresses);
+    this.#closeStandbyIfUnwanted();
   }
 
   /**
@@ -509,15 +539,17 @@ export class MemberConnections {
   }
 
   /**
-   * Returns when to dial a standby, or undefined if there is no active connection or a standby
-   * already exists.
+   * Returns when to dial a standby, or undefined if there is no active connection, or if a standby
+   * already exists or is not wanted.
    */
   #getPendingStandby(): PendingStandby | undefined {
     const activeLink = this.#active;
     if (this.#standby !== undefined || activeLink === undefined) return undefined;
     const canDefer = !this.#isStandbyUrgent && this.#standbyDeferrals < STANDBY_DEFERRALS_MAX;
-    if (activeLink.isConnected && this.isClusterVerified)
+    if (activeLink.isConnected && this.isClusterVerified) {
+      if (this.#options.time.nowMs() >= this.#standbyWantedUntilMs) return undefined;
       return { current: activeLink, dueMs: this.#standbyDueMs, canDefer };
+    }
     const isNeededNow = activeLink.isConnected && this.#clusterCheck?.isInconclusive === true;
     const dueMs = isNeededNow ? Number.NEGATIVE_INFINITY : activeLink.sinceMs + this.#hedgeDelayMs;
     return { current: activeLink, dueMs, canDefer: false };
@@ -542,6 +574,7 @@ export class MemberConnections {
    * clients in one process, standby dials would otherwise starve the heartbeats.
    */
   #onTimer(lateMs: number): void {
+    this.#closeStandbyIfUnwanted();
     const pendingStandby = this.#getPendingStandby();
     if (pendingStandby === undefined) return;
     const nowMs = this.#options.time.nowMs();
@@ -553,6 +586,21 @@ export class MemberConnections {
       this.#scheduleStandby(nowMs);
     }
     this.#ensureStandby();
+  }
+
+  /**
+   * Closes a standby that is no longer wanted, or sets the timer to do so. One that hedges a dial
+   * or is part of the cluster check stays.
+   */
+  #closeStandbyIfUnwanted(): void {
+    const standbyLink = this.#standby;
+    if (standbyLink === undefined) return;
+    if (this.#options.time.nowMs() < this.#standbyWantedUntilMs)
+      return this.#timer.fireBy(this.#standbyWantedUntilMs);
+    if (this.#active?.isConnected !== true || !this.isClusterVerified) return;
+    this.#standby = undefined;
+    standbyLink.finishDial();
+    standbyLink.channel.close();
   }
 
   #dialStandby(activeLink: MemberLink, nowMs: number): void {

@@ -4,6 +4,7 @@
  */
 import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
 import type { Entropy } from './entropy.js';
@@ -207,6 +208,17 @@ export interface SessionConfig {
   readonly isForRegistrations?: boolean | undefined;
   /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
   readonly previousAttempt?: UnconfirmedSession | undefined;
+}
+
+/**
+ * Returns whether a connection gains from a standby to another member. Calls, watches and locks do,
+ * because an application waits for them. Registrations do only if they have little time to
+ * reattach.
+ */
+export function needsStandby(config: SessionConfig): boolean {
+  if (config.isForRegistrations !== true) return true;
+  const hasShortGrace = config.graceMs > 0 && !reliesOnTcpKeepalive(config);
+  return hasShortGrace || config.timeoutMs < SESSION_TIMEOUT_MS_DEFAULT;
 }
 
 /**

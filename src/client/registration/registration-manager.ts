@@ -259,7 +259,10 @@ export class SessionPool {
     let entry = this.#entries.get(key);
     if (entry === undefined || entry.connection.endError !== undefined) {
       const sessionConfig = this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs);
-      entry = { connection: this.#connect({ ...sessionConfig, isForRegistrations: true }), users: 0 };
+      entry = {
+        connection: this.#connect({ ...sessionConfig, isForRegistrations: true }),
+        users: 0,
+      };
       this.#entries.set(key, entry);
     }
     entry.users++;

@@ -78,7 +78,10 @@ export function createClientSubsystem(
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
   const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
-  const intake = new RequestAdmission({ ...deps, ...sharedComponents, authzPrecheck, ticker }, limits);
+  const intake = new RequestAdmission(
+    { ...deps, ...sharedComponents, authzPrecheck, ticker },
+    limits,
+  );
   return {
     ...sharedComponents,
     ...catalogViews,
