@@ -100,6 +100,18 @@ export class Hosts {
     this.ip(name, 'neighbour', 'del', address, 'dev', 'eth0');
   }
 
+  /**
+   * Resets a machine's connections to an address without notifying the other side. Returns how many
+   * there were.
+   */
+  resetSilently(name: string, address: string): number {
+    this.drop(name, address);
+    const kill = ['ss', '--kill', '--tcp', '--numeric', '--no-header', 'dst', address];
+    const out = execFileSync('ip', ['netns', 'exec', this.getNamespaceName(name), ...kill]);
+    this.stopDropping(name, address);
+    return out.toString().split('\n').filter(Boolean).length;
+  }
+
   /** Limits every program started on this machine from now on to the given fraction of one CPU. */
   limitHostCpu(name: string, share: number): void {
     this.#cpuShareByHost.set(name, share);

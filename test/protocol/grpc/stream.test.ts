@@ -139,6 +139,21 @@ describe('a session stream', () => {
     stream.end();
   });
 
+  it('a session stream that sets bookmark_on_touch gets bookmarks only with its heartbeat acknowledgements', async () => {
+    const stream = harness.stream();
+    await openSession(stream);
+    const watch = { path: '/quiet', snapshot: true };
+    stream.send({ operations: [{ id: 2, watch }], bookmarkOnTouch: true });
+    await stream.items.next((item) => item.watch !== undefined);
+    await harness.time.advance(2_000);
+    stream.send({ touch: 1 });
+    const takeNotice = () =>
+      stream.items.next((item) => item.touched !== undefined || item.bookmark !== undefined);
+    expect((await takeNotice()).touched).toBe(1);
+    expect((await takeNotice()).bookmark).toBeGreaterThan(0);
+    stream.end();
+  });
+
   it('an instance registered on a session stream stays until the session is closed', async () => {
     const stream = harness.stream();
     await openSession(stream);

@@ -22,6 +22,7 @@ import { hangUntilTimeout } from './hung-call.js';
 
 interface StoredSession {
   readonly id: number;
+  readonly graceMs: number;
   epoch: number;
   /** The first result for each sequence number, which is returned again when the client retries. */
   readonly results: Map<number, Outcome>;
@@ -32,7 +33,9 @@ export type Operation = Partial<wire.StreamOperation> & {
   readonly id: number;
   readonly seq: number;
 };
-type Frame = { operations?: readonly Operation[]; ackedSeq?: number; touch?: number };
+type Frame = Partial<Pick<wire.StreamRequest, 'ackedSeq' | 'touch' | 'bookmarkOnTouch'>> & {
+  operations?: readonly Operation[];
+};
 type Item = Partial<Record<keyof wire.StreamItem, unknown>>;
 
 export class FakeCluster {
@@ -329,7 +332,7 @@ class FakeStream implements ChannelStream {
     const { id, open, attach, watch, get } = operation;
     if (this.#member.isShuttingDown)
       return [{ response: { id, error: errorDetail('UNAVAILABLE') } }];
-    if (open !== undefined) return [this.#handleOpen(id, Buffer.from(open.secret).toString('hex'))];
+    if (open !== undefined) return [this.#handleOpen(id, open)];
     if (attach !== undefined) return [this.#handleAttach(id, attach)];
     if (watch !== undefined) return this.#watch(id, watch);
     if (operation.unwatch !== undefined) {
@@ -341,7 +344,8 @@ class FakeStream implements ChannelStream {
     return [{ response: { id, ...this.#write(operation) } }];
   }
 
-  #handleOpen(id: number, secret: string): Item {
+  #handleOpen(id: number, request: wire.OpenSessionRequest): Item {
+    const secret = Buffer.from(request.secret).toString('hex');
     const { sessions } = this.#member.cluster;
     const { sessionErrorCode } = this.#member;
     if (sessionErrorCode !== undefined)
@@ -349,6 +353,7 @@ class FakeStream implements ChannelStream {
     const existingSession = sessions.get(secret);
     const session = existingSession ?? {
       id: ++this.#member.cluster.revision,
+      graceMs: request.graceMs,
       epoch: 0,
       results: new Map(),
     };
@@ -372,7 +377,7 @@ class FakeStream implements ChannelStream {
     const open = {
       session: session.id,
       timeoutMs: 10_000,
-      graceMs: 0,
+      graceMs: session.graceMs,
       epoch: this.#epoch,
       lastSeq: 0,
     };

@@ -44,6 +44,20 @@ describe('a follower partitioned from its leader', () => {
     expect(receivedLater).not.toContain('live');
   });
 
+  it('a client that gets bookmarks with its heartbeat acknowledgements gets none from a partitioned follower', () => {
+    const { trio, follower, client } = setUp();
+    client.submit({ type: 'bookmarkOnTouch' });
+    trio.advance(1_200);
+    expect(client.takeDeliveries()).toEqual([]);
+    touch(client, 1);
+    trio.advance(300);
+    expect(client.takeDeliveries()).toEqual(['touched 1', 'bookmark']);
+    trio.partitioned.add(trio.idOf(follower));
+    touch(client, 2);
+    trio.advance(3_000);
+    expect(client.takeDeliveries()).toEqual(['stale']);
+  });
+
   it('a follower that reconnects to its leader delivers the missed events and then LIVE', () => {
     const { trio, follower, client } = setUp();
     trio.partitioned.add(trio.idOf(follower));

@@ -23,8 +23,8 @@ export class RegisteringServer implements Workload {
     this.#id = random.pick(IDS);
     this.#port = 8_000 + random.below(4);
     this.#sessionOptions = {
-      sessionTimeoutMs: random.pick([2_000, 3_000]),
-      graceMs: random.pick([0, 300, 1_000]),
+      sessionTimeoutMs: random.pick([2_000, 3_000, 3_000, 10_000]),
+      graceMs: random.pick([0, 300, 1_000, 2_000]),
     };
     this.#register();
   }

@@ -1,0 +1,117 @@
+/**
+ * Tests the session that owns a client's instances: how little it sends while all is well, and that
+ * it still leaves a failed member in time.
+ */
+import { describe, expect, test } from 'vitest';
+import type { SessionConfig } from '../../../src/client/core/session.js';
+import { TreeWatch } from '../../../src/client/core/watch.js';
+import { A, B, setUp } from '../../support/client/connection-setup.js';
+
+const REGISTRATIONS = {
+  timeoutMs: 10_000,
+  graceMs: 2_000,
+  isLazy: false,
+  isForRegistrations: true,
+};
+
+/** Opens a session that watches one node, as a registration does. */
+async function setUpSession(config: Partial<SessionConfig> = {}) {
+  const fixture = setUp({ session: { ...REGISTRATIONS, ...config } });
+  const { cluster, connection, time } = fixture;
+  new TreeWatch(connection.watches, '/services/s/i', {});
+  await time.advance(0);
+  const members = [...cluster.members.values()];
+  const takeFrames = () => members.flatMap(({ frames }) => frames.splice(0));
+  const countConnections = () => members.reduce((sum, { channels }) => sum + channels.size, 0);
+  const { state } = connection.sessionManager;
+  return { ...fixture, members, state, takeFrames, countConnections };
+}
+
+describe('heartbeats', () => {
+  test('an idle session of registrations sends only three heartbeats per timeout, and requests its bookmarks with them', async () => {
+    const { time, state, takeFrames } = await setUpSession();
+    const states: string[] = [];
+    state.listen(() => void states.push(state.value));
+    takeFrames();
+    await time.advance(10_100);
+    expect(takeFrames()).toMatchObject(
+      [1, 2, 3].map((touch) => ({ touch, operations: [], bookmarkOnTouch: true })),
+    );
+    expect(states).toEqual([]);
+  });
+
+  test.each([
+    ['a grace period too short for TCP keepalive', { graceMs: 1_500 }, 20],
+    ['a grace period and nodes other than instances', { isForRegistrations: false }, 15],
+  ])('a session with %s sends three heartbeats per grace period', async (_, config, count) => {
+    const { time, takeFrames } = await setUpSession(config);
+    await time.advance(10_100);
+    expect(takeFrames().filter(({ touch }) => touch !== 0)).toHaveLength(count);
+  });
+
+  test('a session of registrations repeats an unacknowledged heartbeat early, and so survives an outage that spans two regular ones', async () => {
+    const { time, members, state } = await setUpSession();
+    for (const member of members) member.hasNoLeader = true;
+    await time.advance(5_000);
+    expect(state.value).toBe('CONNECTED');
+    await time.advance(300);
+    expect(state.value).toBe('SUSPENDED');
+    await time.advance(1_500);
+    for (const member of members) member.hasNoLeader = false;
+    await time.advance(2_600);
+    expect(state.value).toBe('CONNECTED');
+  });
+
+  test('a session of registrations that cannot reconnect is SUSPENDED within its grace period, and LOST within its timeout (S13)', async () => {
+    const { time, members, state } = await setUpSession();
+    for (const member of members) member.crash();
+    await time.advance(1_800);
+    expect(state.value).toBe('CONNECTED');
+    await time.advance(150);
+    expect(state.value).toBe('SUSPENDED');
+    await time.advance(7_600);
+    expect(state.value).toBe('LOST');
+  });
+
+  test('a session of registrations leaves a member that hangs right after a heartbeat within half its timeout', async () => {
+    const { time, cluster, state, links } = await setUpSession();
+    await time.advance(20_010);
+    const endpoint = cluster.activeMember!.endpoint;
+    cluster.member(endpoint).isHung = true;
+    await time.advance(5_000);
+    expect(cluster.activeMember?.endpoint).toBe(endpoint === A ? B : A);
+    expect([links.state.value, state.value]).toEqual(['READY', 'CONNECTED']);
+  });
+});
+
+describe('the standby connection', () => {
+  test('a client that only registers has one connection', async () => {
+    const { time, countConnections } = await setUpSession();
+    await time.advance(15_000);
+    expect(countConnections()).toBe(1);
+  });
+
+  test.each([
+    ['a short timeout', { timeoutMs: 5_000 }],
+    ['a short grace period', { graceMs: 1_000 }],
+    ['nodes other than instances', { isForRegistrations: false }],
+  ])('a client keeps a standby for a session with %s', async (_, config) => {
+    const { time, countConnections } = await setUpSession(config);
+    await time.advance(60_000);
+    expect(countConnections()).toBe(2);
+  });
+
+  test('a client that only registers has a standby for a while after a failover, so that it can rebalance', async () => {
+    const { time, cluster, state, countConnections } = await setUpSession();
+    await time.advance(15_000);
+    const member = cluster.activeMember!;
+    member.crash();
+    await time.advance(10);
+    expect([cluster.activeMember === member, state.value]).toEqual([false, 'CONNECTED']);
+    member.isDown = false;
+    await time.advance(15_000);
+    expect(countConnections()).toBe(2);
+    await time.advance(20_000);
+    expect(countConnections()).toBe(1);
+  });
+});
