@@ -454,6 +454,7 @@ export class ApplyContext {
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {
     const { revision } = this;
     const position = { revision, ordinal: this.#events?.length ?? 0 };
+    node.lastEventRevision = revision;
     this.state.access.markUsed(node.access, revision);
     const override = this.state.overrides.get(node.path);
     const extension = this.state.extensions.get(node.path);

@@ -38,6 +38,11 @@ export class NodeRecord extends TrackedRow implements RowOwner {
   slab: Slab = NO_SLAB;
   offset = 0;
   large: Uint8Array | undefined = undefined;
+  /**
+   * No event of this node has a later revision. It is not part of the replicated state, and ignores
+   * the events from before the state was loaded.
+   */
+  lastEventRevision = 0;
 
   constructor(path: string, access: AccessList, parent: NodeRecord | undefined) {
     super();

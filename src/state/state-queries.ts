@@ -553,6 +553,16 @@ export class TreeView {
     return this.state.aclVersionToken;
   }
 
+  /**
+   * Returns true if the node exists, and the event history reaches back to `revision` and has no
+   * later event for it.
+   */
+  isUnchangedSince(path: string, revision: Revision): boolean {
+    const node = this.state.nodes.get(path);
+    if (node === undefined || revision < this.compactRevision) return false;
+    return node.lastEventRevision <= revision;
+  }
+
   /** Returns the ACL id and the creation revision of the node at a path. */
   accessAt(path: string): { readonly aclId: number; readonly since: Revision } | undefined {
     const node = this.state.nodes.get(path);

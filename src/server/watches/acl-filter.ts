@@ -68,7 +68,7 @@ export class WatchAclFilter {
     }
     const cache = this.#filteredCache.get(batch) ?? new Map<string, EventBatch | undefined>();
     this.#filteredCache.set(batch, cache);
-    const key = `${channel.key}\n${subscriber.binding.identityKey}`;
+    const key = `${channel.scope}:${channel.path}\n${subscriber.binding.identityKey}`;
     if (!cache.has(key)) cache.set(key, this.#computeFiltered(batch, watch));
     return cache.get(key);
   }

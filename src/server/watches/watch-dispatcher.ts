@@ -102,15 +102,20 @@ export class WatchHub {
   start(subscriber: Subscriber, request: WatchStart): void {
     this.stop(subscriber, request.watch);
     const channel = this.#getOrCreateChannel(request);
-    const liveState = { position: undefined, scan: undefined };
-    const { quotaKey } = subscriber.binding;
-    const watch: Watch = { subscriber, id: request.watch, channel, quotaKey, ...liveState };
+    const watch: Watch = {
+      subscriber,
+      id: request.watch,
+      channel,
+      quotaKey: subscriber.binding.quotaKey,
+      position: undefined,
+      scan: undefined,
+    };
     channel.watches.add(watch);
     subscriber.watches.set(watch.id, watch);
     this.#adjustCounts(watch, 1);
     const { start } = request;
     if (start === 'snapshot' || start === 'epochChanged') this.#catchUp.beginSnapshot(watch, start);
-    else if (start !== 'now') markLagging(watch, start);
+    else if (start !== 'now') this.#catchUp.resume(watch, start);
   }
 
   stop(subscriber: Subscriber, id: number): void {
@@ -137,8 +142,7 @@ export class WatchHub {
     for (const event of events) this.#channels.route(event, matchedChannels);
     let budget = this.#fanOutMax;
     for (const channel of matchedChannels) {
-      const batch = { revision: events[0]!.revision, events: channel.pending };
-      channel.pending = [];
+      const batch = { revision: events[0]!.revision, events: takePending(channel) };
       this.#hasPublished = true;
       budget = this.#deliver(channel, batch, budget);
     }
@@ -170,8 +174,7 @@ export class WatchHub {
   #getOrCreateChannel({ path, scope }: WatchStart): Channel {
     const existingChannel = this.#channels.get(scope, path);
     if (existingChannel !== undefined) return existingChannel;
-    const key = channelKey(scope, path);
-    const channel: Channel = { key, path, scope, watches: new Set(), pending: [] };
+    const channel: Channel = { path, scope, watches: new Set(), pending: undefined };
     this.#channels.add(channel);
     return channel;
   }
@@ -285,6 +288,16 @@ class WatchCatchUp {
       this.#sendSnapshotPage(watch);
   }
 
+  /**
+   * Resumes a watch after a revision. A watch of one node that has had no event since needs no
+   * replay, which matters when a client with thousands of registrations changes members.
+   */
+  resume(watch: Watch, revision: Revision): void {
+    const { path, scope } = watch.channel;
+    if (scope !== 'node' || !this.#tree.isUnchangedSince(path, revision))
+      markLagging(watch, revision);
+  }
+
   advance(subscriber: Subscriber): void {
     const laggingWatches = [...subscriber.watches.values()].filter(
       ({ position }) => position !== undefined,
@@ -327,9 +340,11 @@ class WatchCatchUp {
    * revision that any of them still needs.
    */
   #replayHistory(subscriber: Subscriber, watchesToReplay: readonly Watch[]): void {
-    const oldestPosition = Math.min(
-      ...watchesToReplay.map(({ position }) => position!),
-    ) as Revision;
+    // Do not spread the positions into `Math.min`: a connection may have more watches than a call
+    // may have arguments.
+    const oldestPosition = asRevision(
+      watchesToReplay.reduce((oldest, { position }) => Math.min(oldest, position!), Infinity),
+    );
     if (oldestPosition === this.#tree.revision) return;
     const page = this.#tree.since(oldestPosition, () => true, BATCHES_PER_PAGE);
     assert(page !== 'compacted', 'watches behind the compact revision must have been resynced');
@@ -358,12 +373,9 @@ class WatchCatchUp {
     const matchedGroups: ChannelGroup[] = [];
     for (const event of batch.events) groups.route(event, matchedGroups);
     for (const group of matchedGroups) {
-      const matchesWholeBatch =
-        group.scope !== 'names' && group.pending.length === batch.events.length;
-      const groupBatch = matchesWholeBatch
-        ? batch
-        : { revision: batch.revision, events: group.pending };
-      group.pending = [];
+      const events = takePending(group);
+      const matchesWholeBatch = group.scope !== 'names' && events.length === batch.events.length;
+      const groupBatch = matchesWholeBatch ? batch : { revision: batch.revision, events };
       for (const watch of group.watches)
         if (watch.position! < batch.revision) this.#push(watch, groupBatch);
     }
@@ -406,9 +418,9 @@ interface ChannelGroup extends EventTarget {
 function groupByChannel(watches: readonly Watch[]): ChannelRouter<ChannelGroup> {
   const groups = new ChannelRouter<ChannelGroup>();
   for (const watch of watches) {
-    const { key, path, scope } = watch.channel;
+    const { path, scope } = watch.channel;
     const group = groups.get(scope, path);
-    if (group === undefined) groups.add({ key, path, scope, watches: [watch], pending: [] });
+    if (group === undefined) groups.add({ path, scope, watches: [watch], pending: undefined });
     else group.watches.push(watch);
   }
   return groups;
@@ -487,10 +499,6 @@ function toVisiblePage(
   return { nodes, next: page.more ? page.nodes.at(-1)!.path : undefined };
 }
 
-function channelKey(scope: WatchScope, path: string): string {
-  return `${scope}:${path}`;
-}
-
 const SLASH = 0x2f;
 
 /**
@@ -498,29 +506,35 @@ const SLASH = 0x2f;
  * it looks up only the prefixes whose length equals that of some watched subtree root.
  */
 class ChannelRouter<T extends EventTarget> {
-  readonly #byKey = new Map<string, T>();
+  readonly #byScope: Readonly<Record<WatchScope, Map<string, T>>> = {
+    node: new Map(),
+    children: new Map(),
+    names: new Map(),
+    subtree: new Map(),
+  };
   /** Number of watched subtrees per root path length. */
   readonly #subtreeRootLengths = new Map<number, number>();
 
   get size(): number {
-    return this.#byKey.size;
+    const { node, children, names, subtree } = this.#byScope;
+    return node.size + children.size + names.size + subtree.size;
   }
 
   get(scope: WatchScope, path: string): T | undefined {
-    return this.#byKey.get(channelKey(scope, path));
+    return this.#byScope[scope].get(path);
   }
 
-  values(): Iterable<T> {
-    return this.#byKey.values();
+  *values(): Iterable<T> {
+    for (const targets of Object.values(this.#byScope)) yield* targets.values();
   }
 
   add(target: T): void {
-    this.#byKey.set(target.key, target);
+    this.#byScope[target.scope].set(target.path, target);
     this.#countSubtreeRoot(target, 1);
   }
 
   delete(target: T): void {
-    if (this.#byKey.delete(target.key)) this.#countSubtreeRoot(target, -1);
+    if (this.#byScope[target.scope].delete(target.path)) this.#countSubtreeRoot(target, -1);
   }
 
   /**
@@ -529,8 +543,9 @@ class ChannelRouter<T extends EventTarget> {
    */
   route(event: TreeEvent, matchedChannels: T[]): void {
     const { path } = event;
-    const parent = parentPath(path);
-    addPending(this.get('node', path), event, matchedChannels);
+    const { node, children, names } = this.#byScope;
+    addPending(node.get(path), event, matchedChannels);
+    const parent = children.size + names.size === 0 ? undefined : parentPath(path);
     if (parent !== undefined) this.#routeToParent(parent, event, matchedChannels);
     for (const length of this.#subtreeRootLengths.keys())
       if (isAncestorPrefix(path, length))
@@ -569,6 +584,13 @@ function addPending<T extends EventTarget>(
   matchedChannels: T[],
 ): void {
   if (target === undefined) return;
-  if (target.pending.length === 0) matchedChannels.push(target);
-  target.pending.push(event);
+  if (target.pending !== undefined) return void target.pending.push(event);
+  target.pending = [event];
+  matchedChannels.push(target);
+}
+
+function takePending(target: EventTarget): readonly TreeEvent[] {
+  const events = target.pending!;
+  target.pending = undefined;
+  return events;
 }

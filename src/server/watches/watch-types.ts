@@ -58,11 +58,10 @@ export interface Subscriber {
 
 /** A recipient of the events for a node, its children or its subtree. */
 export interface EventTarget {
-  readonly key: string;
   readonly path: string;
   readonly scope: WatchScope;
-  /** The events collected for the revision that is being delivered. */
-  pending: TreeEvent[];
+  /** The events collected for the revision that is being delivered, if it has any. */
+  pending: TreeEvent[] | undefined;
 }
 
 /** The group of all watches with the same path and scope. */

@@ -1,7 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { create, createDeepTree, remove, set } from '../../support/state/driver.js';
+import {
+  create,
+  createDeepTree,
+  INSTANCE_A,
+  register,
+  remove,
+  set,
+} from '../../support/state/driver.js';
 import { rev } from './support.js';
 import { type EventsDelivery, WatchFixture } from './watch-fixture.js';
 
@@ -140,6 +147,46 @@ describe('starting a watch', () => {
     const fixture = new WatchFixture();
     fixture.applyAndPublish(create('/a'), create('/a/b'));
     expect(fixture.addWatcher().takeDeliveries()).toEqual([]);
+  });
+});
+
+describe('a resumed watch of one node', () => {
+  const PATH = '/services/web/a';
+  const registration = register('web', 'a', { isStatic: true });
+  const drain = { kind: 'setOverride', ...INSTANCE_A, action: 'drain', until: 0 } as const;
+
+  it('is live at once if only other nodes have changed', () => {
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(registration, create('/other'));
+    const reader = fixture.addWatcher(PATH, 'node', 1);
+    expect(reader.connection.laggingCount).toBe(0);
+    fixture.applyAndPublish(set(PATH, 'x'));
+    expect(reader.takeDeliveries()).toEqual([`changed ${PATH}`]);
+  });
+
+  it.each([
+    { change: 'a write', bodies: [set(PATH, 'x')], types: ['changed'] },
+    { change: 'a drain, which keeps its stat', bodies: [drain], types: ['overridden'] },
+    { change: 'a deletion', bodies: [remove(PATH)], types: ['deleted'] },
+    {
+      change: 'a replacement',
+      bodies: [remove(PATH), registration],
+      types: ['deleted', 'created'],
+    },
+  ])('receives the missed events of $change', ({ bodies, types }) => {
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(registration, ...bodies);
+    const reader = fixture.addWatcher(PATH, 'node', 1);
+    expect(reader.takeDeliveries()).toEqual(types.map((type) => `${type} ${PATH}`));
+  });
+
+  it('catches up although 150,000 watches of its connection lag', () => {
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), set('/a', 'x'));
+    const reader = fixture.addWatcher('/a', 'node', 1);
+    for (let id = 2; id <= 150_000; id++) reader.watch('/missing', 'node', 1, id);
+    expect(reader.takeDeliveries()).toEqual(['changed /a']);
+    expect(reader.connection.laggingCount).toBe(0);
   });
 });
 
