@@ -40,6 +40,11 @@ export interface AppliedAt extends Omit<SnapshotMeta, 'index'> {
  * Number of entries applied between two checks of the clock. They take well under a millisecond.
  */
 const STEP_ENTRIES = 64;
+/**
+ * A step also ends after this many events. One entry can change thousands of nodes, as when a
+ * session with many instances ends.
+ */
+const STEP_EVENTS = 1_000;
 
 export interface ApplierDeps {
   readonly state: State;
@@ -101,9 +106,10 @@ export class Applier {
     // timestamp, because a leader with an empty log does not know the time of the last entry.
     const time = Math.max(this.#appliedAt.time, batch.time);
     this.#appliedAt = { term: batch.term, time, configuration };
-    const endOffset = Math.min(batch.count, this.#appliedInBatch + STEP_ENTRIES);
+    let endOffset = Math.min(batch.count, this.#appliedInBatch + STEP_ENTRIES);
     const { tree } = this.#deps.state;
-    if (batch.kind === 'command') this.#applyCommands(batch, this.#appliedInBatch, endOffset);
+    if (batch.kind === 'command')
+      endOffset = this.#applyCommands(batch, this.#appliedInBatch, endOffset);
     else if (isConfigChange) tree.reconfigure(configuration, { ...batch, revision: batch.first });
     else tree.advance(batch.first);
     this.#appliedInBatch = endOffset;
@@ -146,14 +152,17 @@ export class Applier {
   }
 
   /**
-   * Applies the commands in the given range of a log batch. On reaching an entry that needs a newer
-   * build, throws NEWER_VERSION without applying that entry.
+   * Applies the commands in the given range of a log batch, or fewer if they cause many events, and
+   * returns the offset of the next one. On reaching an entry that needs a newer build, throws
+   * NEWER_VERSION without applying that entry.
    */
-  #applyCommands(batch: LogBatch, from: number, to: number): void {
+  #applyCommands(batch: LogBatch, from: number, to: number): number {
     const tree = this.#deps.state.tree;
     const maxSupportedVersion = this.#maxSupportedVersion;
     const { term, time, offsets, bytes } = batch;
+    let eventCount = 0;
     for (let i = from; i < to; i++) {
+      if (eventCount >= STEP_EVENTS) return i;
       const requiredVersion = getRequiredVersion(bytes, offsets[i]);
       if (requiredVersion > maxSupportedVersion)
         throw newerVersionError(`entry ${batch.first + i}`, {
@@ -164,8 +173,9 @@ export class Applier {
       const command = decodeCommand(entry);
       const context: EntryContext = { revision: asIndex(batch.first + i), term, time };
       if (command === undefined) this.#applyUndecodable(entry, context);
-      else this.#applyOne(tree, command, context);
+      else eventCount += this.#applyOne(tree, command, context);
     }
+    return to;
   }
 
   #applyUndecodable(entry: Uint8Array, context: EntryContext): void {
@@ -176,12 +186,13 @@ export class Applier {
     this.#respondToOrigin(envelope, result);
   }
 
-  #applyOne(tree: Tree, command: Command, context: EntryContext): void {
+  /** Applies a command, and returns the number of its events. */
+  #applyOne(tree: Tree, command: Command, context: EntryContext): number {
     const { envelope, body } = command;
     const { changes, reads, sessions } = this.#deps;
     if (this.#isFromThisMember(envelope)) reads.runBefore(changes.next);
     const result = tree.apply(command, context);
-    if (result.applied === undefined) return;
+    if (result.applied === undefined) return 0;
     this.#deps.watches.publish(result.events);
     this.#deps.counts.onApplied(result.events, context.time);
     this.#deps.routing.onApplied(result.events);
@@ -193,6 +204,7 @@ export class Applier {
     if (body.kind === 'expireSession' && result.session === undefined)
       sessions.onExpiryCancelled(body.session);
     this.#respondToOrigin(envelope, result);
+    return result.events.length;
   }
 
   /** Sends the outcome to the client if the command was submitted through this member. */
