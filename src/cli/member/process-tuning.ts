@@ -3,7 +3,7 @@
  * use" in docs/reference/performance.md.
  */
 import { writeFileSync } from 'node:fs';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { readSystemLimit } from '../../server/diagnostics/process-limits.js';
 import { DESCRIPTORS_RESERVED } from '../limits.js';
 
@@ -32,18 +32,35 @@ export const MEMBER_ENVIRONMENT = {
 } as const;
 
 /**
- * How much the heap and its external buffers may grow before the next full garbage collection, in
- * percent of the live size after the last one. V8's default heuristic depends on recent GC speed;
- * it collected far too often with large values and too rarely with small ones.
+ * How much the heap and its external buffers may grow between two full garbage collections. V8's
+ * default heuristic depends on recent GC speed; it collected far too often with large values and
+ * too rarely with small ones. The limit also bounds memory that V8 does not count: LevelDB frees a
+ * checkpoint's write batch only in a full collection.
  */
-const HEAP_GROWING_PERCENT = 200;
+const HEAP_GROWTH_BYTES = 36 * 1024 * 1024;
+/** A collection costs in proportion to the live heap, so a large heap must grow in proportion. */
+const HEAP_GROWTH_PERCENT_MIN = 50;
+const HEAP_GROWTH_PERCENT_MAX = 200;
+
+/** Returns the allowed growth in percent of the live heap, which is how V8 takes it. */
+export function computeHeapGrowthPercent(liveBytes: number): number {
+  const percent = Math.round((100 * HEAP_GROWTH_BYTES) / liveBytes);
+  return Math.min(HEAP_GROWTH_PERCENT_MAX, Math.max(HEAP_GROWTH_PERCENT_MIN, percent));
+}
+
+/** Calls back after a full garbage collection, the only kind that finalizes objects. */
+const fullCollections = new FinalizationRegistry<undefined>(() => setHeapGrowth());
 
 /**
- * Sets V8's heap growth factor. Call it only after startup, because with non-default V8 flags
- * Node.js compiles its built-in modules instead of loading them from its code cache.
+ * Sets V8's heap growth factor, now and after every full garbage collection. Call it only after
+ * startup, because with non-default V8 flags Node.js compiles its built-in modules instead of
+ * loading them from its code cache.
  */
 export function setHeapGrowth(): void {
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
+  const oldSpaces = getHeapSpaceStatistics().filter(({ space_name }) => !/^new_/.test(space_name));
+  const liveBytes = oldSpaces.reduce((sum, space) => sum + space.space_used_size, 0);
+  setFlagsFromString(`--heap-growing-percent=${computeHeapGrowthPercent(liveBytes)}`);
+  fullCollections.register({}, undefined);
 }
 
 /**
