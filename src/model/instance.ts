@@ -75,8 +75,10 @@ export const REGISTRATION_FIELD_SCHEMA = mapRegistrationFields(() => true) as Re
 export function mapRegistrationFields<Value>(
   getValue: (name: keyof RegistrationFields) => Value,
 ): Readonly<Record<keyof RegistrationFields, Value>> {
-  const fields = FIELD_NAMES.map((name) => [name, getValue(name)]);
-  return Object.fromEntries(fields) as Record<keyof RegistrationFields, Value>;
+  // `Object.fromEntries` is several times slower, and this runs for every registration.
+  const fields = {} as Record<keyof RegistrationFields, Value>;
+  for (const name of FIELD_NAMES) fields[name] = getValue(name);
+  return fields;
 }
 
 /** Copies only the optional registration fields from a larger object. */

@@ -167,14 +167,14 @@ export class RecentEvents {
     });
   }
 
-  #toJoinChange({ path, revision, data, stat }: TreeEvent, time: number): InstanceChange {
-    const service = lastPathSegment(parentPath(path)!);
-    const id = lastPathSegment(path);
+  #toJoinChange(event: TreeEvent, time: number): InstanceChange {
+    const { path, revision } = event;
     const getAttributes = (): InstanceAttributes => {
-      const { member = '' } = this.#state.tree.sessionInfo(stat.owner) ?? {};
-      return { ...decodeAttributes(service, id, data), member };
+      const { member = '' } = this.#state.tree.sessionInfo(event.stat.owner) ?? {};
+      const service = lastPathSegment(parentPath(path)!);
+      return { ...decodeAttributes(service, lastPathSegment(path), event.data), member };
     };
-    return { name: `${service}/${id}`, time, revision, getAttributes };
+    return { name: path.slice(SERVICES_ROOT.length + 1), time, revision, getAttributes };
   }
 
   #add(type: BulkChangeKind, change: InstanceChange, isPartial = false): void {
@@ -206,17 +206,18 @@ function decodeAttributes(service: string, id: string, data: Uint8Array): Instan
   return { service, zone: spec?.zone, host: spec?.address, version: spec?.tags.version };
 }
 
-/** Number of elements when an instance path such as "/services/web/a" is split at slashes. */
-const INSTANCE_DEPTH = 4;
+/** Matches an instance path in the default namespace, such as "/services/web/a". */
+const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]+/[^/]+$`);
 
 /**
  * Returns whether the event adds a suspect (a timed-out instance that may still be alive) to the
  * catalog. The cause 'loss' alone is not enough, because it is also used when a suspect is deleted
  * or marked DOWN.
  */
-function isSuspectListed({ type, cause, path, data }: TreeEvent): boolean {
+function isSuspectListed(event: TreeEvent): boolean {
+  const { type, cause, path } = event;
   if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
-  return decodeSpec('', '', data)?.suspect === true;
+  return decodeSpec('', '', event.data)?.suspect === true;
 }
 
 /**
@@ -233,8 +234,7 @@ function isReclaim({ cause, path }: TreeEvent): boolean {
 function isJoin(event: TreeEvent): boolean {
   const { type, path } = event;
   if (type !== 'created' && event.wasVacant !== true) return false;
-  if (!isWithin(path, SERVICES_ROOT)) return false;
-  return path.split('/').length === INSTANCE_DEPTH && event.data.length > 0;
+  return INSTANCE_PATH.test(path) && event.data.length > 0;
 }
 
 /**

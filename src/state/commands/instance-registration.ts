@@ -26,7 +26,7 @@ import { checkCreatePath, ensureService } from './service-nodes.js';
 export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
   if (!body.isStatic && context.session === undefined) return rejected('NO_SESSION', path);
-  const rejection = checkRegistration(body, context);
+  const rejection = checkRegistration(body, context, path);
   if (rejection !== undefined) return rejection;
   const { data, address, port } = body;
   const owner = body.isStatic ? NO_SESSION : context.session!.id;
@@ -68,8 +68,8 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
 export function checkRegistration(
   body: Register,
   context: ApplyContext,
+  path = instancePath(body.service, body.id),
 ): RejectedOutcome | undefined {
-  const path = instancePath(body.service, body.id);
   const override = context.state.overrides.get(path);
   if (isBlocked(override, context.time)) {
     return rejected('DENIED', `${path} ${describeBlock(override, context.time)}`);

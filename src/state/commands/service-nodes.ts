@@ -44,6 +44,8 @@ export function ensureService(
   data: Uint8Array = NO_DATA,
 ): NodeRecord {
   const path = servicePath(service);
+  const existing = context.state.nodes.get(path);
+  if (existing !== undefined) return existing;
   const servicesPath = parentPath(path)!;
   const services = ensureNode(servicesPath, context.state.nodes.get(parentPath(servicesPath)!)!, {
     context,
