@@ -5,8 +5,8 @@
  * - TypeScript types for the messages, enums and services in proto/rollcall/v1, in the shape that
  *   the codecs in src/rpc produce.
  * - Protobuf field tags for the hand-written encoders.
- * - The .proto sources and the package version as constants, because a program that is bundled into
- *   a single file cannot read them from disk.
+ * - The parsed .proto files and the package version as constants, because a program that is bundled
+ *   into a single file cannot read them from disk.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -93,29 +93,30 @@ function getWireType(field) {
   return field.resolvedType ? 0 : protobuf.types.basic[field.type];
 }
 
+/** Generates one JSON string per declaration, so that a process parses only those that it uses. */
 function generateProtos() {
-  const names = readdirSync(PROTO, { recursive: true })
-    .map((name) => name.replaceAll('\\', '/'))
-    .filter((name) => name.endsWith('.proto'))
-    .sort();
-  const entries = names.map((name) => {
-    const source = stripComments(readFileSync(PROTO + name, 'utf8'));
-    return `  '${name}': \`\n${source}\`,`;
-  });
+  const root = new protobuf.Root();
+  root.resolvePath = (_origin, target) => PROTO + target;
+  const names = readdirSync(PROTO, { recursive: true }).filter((name) => name.endsWith('.proto'));
+  root.loadSync(names.map((name) => name.replaceAll('\\', '/')).sort());
+  const packages = listPackages(root).flatMap(({ fullName, nestedArray }) => [
+    `  '${fullName.slice(1)}': {`,
+    ...nestedArray.map((object) => `    ${object.name}: '${JSON.stringify(object.toJSON())}',`),
+    '  },',
+  ]);
   return `${[
-    '/** Generated from proto/ by scripts/proto.mjs: do not edit. The .proto sources by import path, without comments. */',
-    'export const PROTOS: Readonly<Record<string, string>> = {',
-    ...entries,
+    '/** Generated from proto/ by scripts/proto.mjs: do not edit. Messages, enums and services by package, as protobufjs JSON. */',
+    'export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> = {',
+    ...packages,
     '};',
   ].join('\n')}\n`;
 }
 
-function stripComments(source) {
-  const code = source.replace(
-    /("(?:[^"\\]|\\.)*")|\/\/.*|\/\*[\s\S]*?\*\//g,
-    (_, text) => text ?? '',
-  );
-  return code.replace(/[ \t]+$/gm, '').replace(/^\n+|\n(?=\n)/g, '');
+/** Returns the namespaces that contain declarations. */
+function listPackages(namespace) {
+  const isNamespace = (object) => object.constructor === protobuf.Namespace;
+  const { nestedArray } = namespace;
+  return nestedArray.every(isNamespace) ? nestedArray.flatMap(listPackages) : [namespace];
 }
 
 function generateVersion() {

@@ -1,1517 +1,224 @@
-/** Generated from proto/ by scripts/proto.mjs: do not edit. The .proto sources by import path, without comments. */
-export const PROTOS: Readonly<Record<string, string>> = {
-  'grpc/health/v1/health.proto': `
-syntax = "proto3";
-package grpc.health.v1;
-option csharp_namespace = "Grpc.Health.V1";
-option go_package = "google.golang.org/grpc/health/grpc_health_v1";
-option java_multiple_files = true;
-option java_outer_classname = "HealthProto";
-option java_package = "io.grpc.health.v1";
-message HealthListRequest {}
-message HealthListResponse {
-  map<string, HealthCheckResponse> statuses = 1;
-}
-message HealthCheckRequest {
-  string service = 1;
-}
-message HealthCheckResponse {
-  enum ServingStatus {
-    UNKNOWN = 0;
-    SERVING = 1;
-    NOT_SERVING = 2;
-    SERVICE_UNKNOWN = 3;
-  }
-  ServingStatus status = 1;
-}
-service Health {
-  rpc Check(HealthCheckRequest) returns (HealthCheckResponse);
-  rpc Watch(HealthCheckRequest) returns (stream HealthCheckResponse);
-  rpc List(HealthListRequest) returns (HealthListResponse);
-}
-`,
-  'grpc/reflection/v1/reflection.proto': `
-syntax = "proto3";
-package grpc.reflection.v1;
-service ServerReflection {
-  rpc ServerReflectionInfo(stream ServerReflectionRequest) returns (stream ServerReflectionResponse);
-}
-message ServerReflectionRequest {
-  string host = 1;
-  oneof message_request {
-    string file_by_filename = 3;
-    string file_containing_symbol = 4;
-    ExtensionRequest file_containing_extension = 5;
-    string all_extension_numbers_of_type = 6;
-    string list_services = 7;
-  }
-}
-message ExtensionRequest {
-  string containing_type = 1;
-  int32 extension_number = 2;
-}
-message ServerReflectionResponse {
-  string valid_host = 1;
-  ServerReflectionRequest original_request = 2;
-  oneof message_response {
-    FileDescriptorResponse file_descriptor_response = 4;
-    ExtensionNumberResponse all_extension_numbers_response = 5;
-    ListServiceResponse list_services_response = 6;
-    ErrorResponse error_response = 7;
-  }
-}
-message FileDescriptorResponse {
-  repeated bytes file_descriptor_proto = 1;
-}
-message ExtensionNumberResponse {
-  string base_type_name = 1;
-  repeated int32 extension_number = 2;
-}
-message ListServiceResponse {
-  repeated ServiceResponse service = 1;
-}
-message ServiceResponse {
-  string name = 1;
-}
-message ErrorResponse {
-  int32 error_code = 1;
-  string error_message = 2;
-}
-`,
-  'rollcall/peer/v1/peer.proto': `
-syntax = "proto3";
-package rollcall.peer.v1;
-service Peer {
-  rpc FetchCheckpoint(FetchCheckpointRequest) returns (stream CheckpointChunk);
-  rpc Bootstrap(BootstrapRequest) returns (BootstrapResponse);
-  rpc Join(JoinRequest) returns (JoinResponse);
-  rpc Forward(ForwardRequest) returns (ForwardResponse);
-}
-message FetchCheckpointRequest {
-  string cluster_id = 1;
-  string member_id = 2;
-  uint64 index = 3;
-  uint64 term = 4;
-  bytes after_key = 5;
-  uint32 generation = 6;
-  string nonce = 7;
-}
-message CheckpointChunk {
-  bytes meta = 1;
-  bytes rows = 2;
-  bool done = 3;
-}
-message InitialMember {
-  string name = 1;
-  string id = 2;
-  string peer_address = 3;
-  uint32 max_supported_version = 4;
-}
-message BootstrapRequest {
-  string name = 1;
-  string member_id = 2;
-  string cluster_id = 3;
-  repeated InitialMember initial_members = 4;
-  uint32 protocol_version = 5;
-  uint32 generation = 6;
-  string nonce = 7;
-  string cluster_name = 8;
-  uint32 version = 9;
-}
-message BootstrapResponse {
-  string name = 1;
-  string member_id = 2;
-  string cluster_id = 3;
-  repeated InitialMember initial_members = 4;
-  uint32 protocol_version = 5;
-  uint32 generation = 6;
-  string nonce = 7;
-  string cluster_name = 8;
-  bool empty = 9;
-  uint32 version = 10;
-}
-message JoinRequest {
-  string name = 1;
-  string member_id = 2;
-  string peer_address = 3;
-  string cluster_id = 4;
-  uint32 generation = 5;
-  string nonce = 6;
-}
-message JoinResponse {
-  string code = 1;
-  string text = 2;
-  bool settled = 3;
-}
-message ForwardRequest {
-  string cluster_id = 1;
-  uint32 generation = 2;
-  string nonce = 3;
-  bytes request = 4;
-  string client = 5;
-  repeated string identities = 6;
-  string namespace = 7;
-}
-message ForwardResponse {
-  bytes response = 1;
-}
-`,
-  'rollcall/v1/access.proto': `
-syntax = "proto3";
-package rollcall.v1;
-service Access {
-  rpc Rules(RulesRequest) returns (RulesResponse);
-  rpc SetRule(SetRuleRequest) returns (SetRuleResponse);
-  rpc RemoveRule(RemoveRuleRequest) returns (RemoveRuleResponse);
-  rpc Preview(PreviewRequest) returns (PreviewResponse);
-  rpc Explain(ExplainRequest) returns (ExplainResponse);
-}
-message AccessRule {
-  string kind = 1;
-  string name = 2;
-  string mode = 3;
-  repeated string grants = 4;
-  repeated string roles = 5;
-  string hash = 6;
-  uint64 expires_at = 7;
-  string issuer = 8;
-  string audience = 9;
-  string keys = 10;
-  uint64 previous_expires_at = 11;
-  uint64 ttl_ms = 12;
-}
-message RulesRequest {}
-message RulesResponse {
-  repeated AccessRule rules = 1;
-  uint64 revision = 2;
-}
-message SetRuleRequest {
-  AccessRule rule = 1;
-  string actor = 2;
-  string reason = 3;
-  bool allow_deregistrations = 4;
-  bool allow_unauthenticated_peers = 5;
-}
-message SetRuleResponse {
-  uint64 revision = 1;
-}
-message RemoveRuleRequest {
-  string kind = 1;
-  string name = 2;
-  string actor = 3;
-  string reason = 4;
-  bool allow_deregistrations = 5;
-}
-message RemoveRuleResponse {
-  uint64 revision = 1;
-}
-message PreviewRequest {
-  AccessRule rule = 1;
-  bool removed = 2;
-}
-message PreviewResponse {
-  repeated ServiceLoss losses = 1;
-}
-message ServiceLoss {
-  string service = 1;
-  uint32 instances = 2;
-  uint32 leaving = 3;
-}
-message ExplainRequest {
-  repeated string identities = 1;
-  string verb = 2;
-  string path = 3;
-}
-message ExplainResponse {
-  bool allowed = 1;
-  string reason = 2;
-  string mode = 3;
-  repeated string identities = 4;
-}
-`,
-  'rollcall/v1/calls.proto': `
-syntax = "proto3";
-package rollcall.v1;
-message CallTimes {
-  uint64 failures = 1;
-  uint64 sum_us = 2;
-  uint64 max_us = 3;
-  repeated uint32 steps = 4;
-  uint64 client_errors = 5;
-}
-message InstanceCalls {
-  string id = 1;
-  CallTimes times = 2;
-  bool is_new = 3;
-}
-message ServiceCalls {
-  string service = 1;
-  repeated InstanceCalls instances = 2;
-  string split = 3;
-}
-message CallReport {
-  repeated ServiceCalls services = 1;
-}
-message CallsRequest {
-  string service = 1;
-  uint32 minutes = 2;
-  bool local_only = 3;
-}
-message CallsRow {
-  string name = 1;
-  uint64 time = 2;
-  uint64 requests = 3;
-  uint64 failures = 4;
-  double median_ms = 5;
-  double p99_ms = 6;
-  double max_ms = 7;
-  uint32 callers = 8;
-  CallTimes times = 9;
-}
-message SplitCalls {
-  uint32 identity_hash = 1;
-  CallTimes old_version = 2;
-  CallTimes new_version = 3;
-}
-message CallsResponse {
-  repeated CallsRow services = 1;
-  repeated CallsRow instances = 2;
-  repeated CallsRow minutes = 3;
-  repeated string unreachable_members = 4;
-  string split = 5;
-  repeated SplitCalls reports = 6;
-  uint64 denied_reports = 7;
-}
-`,
-  'rollcall/v1/catalog.proto': `
-syntax = "proto3";
-package rollcall.v1;
-import "rollcall/v1/tree.proto";
-service Catalog {
-  rpc Services(ServicesRequest) returns (ServicesResponse);
-  rpc Instances(InstancesRequest) returns (InstancesResponse);
-  rpc Subscribe(SubscribeRequest) returns (stream SubscribeResponse);
-  rpc Register(RegisterRequest) returns (RegisterResponse);
-  rpc PreviewRegister(RegisterRequest) returns (PreviewRegisterResponse);
-  rpc Deregister(DeregisterRequest) returns (DeregisterResponse);
-  rpc GetService(GetServiceRequest) returns (GetServiceResponse);
-  rpc SetService(SetServiceRequest) returns (SetServiceResponse);
-  rpc SetOverride(SetOverrideRequest) returns (SetOverrideResponse);
-  rpc DeleteOverride(DeleteOverrideRequest) returns (DeleteOverrideResponse);
-  rpc Overrides(OverridesRequest) returns (OverridesResponse);
-  rpc Suspects(SuspectsRequest) returns (SuspectsResponse);
-  rpc DropSuspects(DropSuspectsRequest) returns (DropSuspectsResponse);
-  rpc Departures(DeparturesRequest) returns (DeparturesResponse);
-  rpc RegisterStream(RegisterStreamRequest) returns (stream RegisterStreamResponse);
-  rpc SetState(SetStateRequest) returns (SetStateResponse);
-  rpc ReportCheck(ReportCheckRequest) returns (ReportCheckResponse);
-  rpc RegisterTtl(RegisterTtlRequest) returns (RegisterTtlResponse);
-  rpc DeregisterTtl(DeregisterTtlRequest) returns (DeregisterTtlResponse);
-}
-enum InstanceState {
-  INSTANCE_STATE_UNSPECIFIED = 0;
-  STARTING = 1;
-  UP = 2;
-  DRAINING = 3;
-  DOWN = 4;
-}
-message Instance {
-  string service = 1;
-  string id = 2;
-  string address = 3;
-  uint32 port = 4;
-  string protocol = 5;
-  string url = 6;
-  uint32 weight = 7;
-  string zone = 8;
-  map<string, string> tags = 9;
-  InstanceState state = 10;
-  uint64 sequence = 11;
-  uint64 revision = 12;
-  uint64 create_revision = 13;
-  uint64 incarnation = 14;
-  map<string, uint32> ports = 15;
-  string base_path = 16;
-  bool overridden = 17;
-  uint32 ordinal = 18;
-  uint64 registered_at = 19;
-  Override override = 20;
-  bool suspect = 21;
-  repeated HealthCheck checks = 22;
-  repeated Maintenance maintenance = 23;
-}
-message CheckReport {
-  string id = 1;
-  string kind = 2;
-  string status = 3;
-  string output = 4;
-}
-message ServiceSettings {
-  string policy = 1;
-  uint32 minimum_healthy = 2;
-  map<string, string> fields = 3;
-  uint32 version = 4;
-  uint64 revision = 5;
-}
-message GetServiceRequest {
-  string service = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-}
-message GetServiceResponse {
-  string service = 1;
-  bool exists = 2;
-  ServiceSettings settings = 3;
-  uint32 instances = 4;
-  uint32 subscribers = 5;
-  uint64 revision = 6;
-}
-message SetServiceRequest {
-  string service = 1;
-  ServiceSettings settings = 2;
-  oneof version_set {
-    uint32 version = 3;
-  }
-  string actor = 4;
-  string reason = 5;
-}
-message SetServiceResponse {
-  ServiceSettings settings = 1;
-  uint64 revision = 2;
-}
-message SetOverrideRequest {
-  string service = 1;
-  string id = 2;
-  string action = 3;
-  string actor = 4;
-  string reason = 5;
-  uint64 until = 6;
-}
-message SetOverrideResponse {
-  uint64 revision = 1;
-}
-message DeleteOverrideRequest {
-  string service = 1;
-  string id = 2;
-  string actor = 3;
-  string reason = 4;
-}
-message DeleteOverrideResponse {
-  uint64 revision = 1;
-}
-message OverridesRequest {
-  string service = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  uint32 limit = 4;
-  string after = 5;
-}
-message OverrideOf {
-  string service = 1;
-  string id = 2;
-  Override override = 3;
-}
-message OverridesResponse {
-  repeated OverrideOf overrides = 1;
-  uint64 revision = 2;
-  string next_after = 3;
-}
-message DeparturesRequest {
-  string service = 1;
-  string id = 2;
-  Consistency consistency = 3;
-  uint64 min_revision = 4;
-}
-message Departure {
-  string service = 1;
-  string id = 2;
-  uint64 revision = 3;
-  uint64 time = 4;
-  string reason = 5;
-  string address = 6;
-  uint32 port = 7;
-  uint64 sequence = 8;
-  uint64 create_revision = 9;
-  uint64 incarnation = 10;
-  uint64 session = 11;
-  uint32 session_timeout_ms = 12;
-  uint32 grace_ms = 13;
-  string member = 14;
-  string actor = 15;
-  string actor_reason = 16;
-}
-message DeparturesResponse {
-  repeated Departure departures = 1;
-  uint64 revision = 2;
-}
-message ServicesRequest {
-  Consistency consistency = 1;
-  uint64 min_revision = 2;
-  uint32 limit = 3;
-  string after = 4;
-}
-message ServiceSummary {
-  string service = 1;
-  uint32 instances = 2;
-  uint32 expected = 3;
-  uint32 up = 4;
-  uint32 starting = 5;
-  uint32 draining = 6;
-  uint32 down = 7;
-  uint32 suspect = 8;
-  uint32 missing = 9;
-  uint64 since = 10;
-  string health = 11;
-  string reason = 12;
-  uint32 lost = 13;
-  double failed_share = 14;
-}
-message ServicesResponse {
-  repeated ServiceSummary services = 1;
-  uint64 revision = 2;
-  string next_after = 3;
-}
-message InstanceFilter {
-  map<string, string> tags = 1;
-  string zone = 2;
-  repeated InstanceState states = 3;
-}
-message InstancesRequest {
-  string service = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  InstanceFilter filter = 4;
-  uint32 limit = 5;
-  string after = 6;
-  bool applies_splits = 7;
-}
-message InstancesResponse {
-  repeated Instance instances = 1;
-  uint64 revision = 2;
-  string next_after = 3;
-}
-message SubscribeRequest {
-  string service = 1;
-  InstanceFilter filter = 2;
-  uint64 after_revision = 3;
-  bool applies_splits = 4;
-}
-message SubscribeResponse {
-  oneof kind {
-    InstanceSnapshot snapshot = 1;
-    InstanceChanges changes = 2;
-    uint64 bookmark = 3;
-    Stale stale = 4;
-    uint64 live = 5;
-    ServiceSettings settings = 6;
-  }
-  string cluster_epoch = 15;
-}
-message InstanceSnapshot {
-  repeated Instance instances = 1;
-  uint64 revision = 2;
-  bool resync = 3;
-  bool more = 4;
-  bool epoch_changed = 5;
-}
-enum ChangeType {
-  JOIN = 0;
-  CHANGE = 1;
-  LEAVE = 2;
-}
-message InstanceChange {
-  ChangeType type = 1;
-  Instance instance = 2;
-  string reason = 3;
-}
-message InstanceChanges {
-  uint64 revision = 1;
-  repeated InstanceChange changes = 2;
-  bool more = 3;
-  bool coalesced = 4;
-}
-message RegisterRequest {
-  string service = 1;
-  string id = 2;
-  string address = 3;
-  uint32 port = 4;
-  string protocol = 5;
-  oneof weight_set {
-    uint32 weight = 6;
-  }
-  string zone = 7;
-  map<string, string> tags = 8;
-  InstanceState state = 9;
-  map<string, uint32> ports = 10;
-  string base_path = 11;
-  bool takeover = 12;
-  bool static = 13;
-  uint64 session = 14;
-  bytes secret = 15;
-  uint64 registered_at = 16;
-  repeated CheckReport checks = 17;
-  ProtocolData protocol_data = 40;
-}
-message RegisterResponse {
-  Instance instance = 1;
-  uint64 revision = 2;
-  bool took_over = 3;
-}
-message PreviewRegisterResponse {
-  bool takes_over = 1;
-  Override override = 2;
-  uint64 revision = 3;
-}
-message UpdateInstanceRequest {
-  RegisterRequest instance = 1;
-  uint64 incarnation = 2;
-}
-message DeregisterRequest {
-  string service = 1;
-  string id = 2;
-  uint64 incarnation = 3;
-  string actor = 4;
-  string reason = 5;
-}
-message DeregisterResponse {
-  uint64 revision = 1;
-}
-message SuspectsRequest {
-  string service = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  uint32 limit = 4;
-  string after = 5;
-}
-message Suspect {
-  Instance instance = 1;
-  string source = 2;
-  bool served = 3;
-  uint64 timed_out_at = 4;
-  uint32 timeout_ms = 5;
-  uint64 expires_at = 6;
-}
-message SuspectsResponse {
-  repeated Suspect suspects = 1;
-  uint64 revision = 2;
-  string next_after = 3;
-}
-message DropSuspectsRequest {
-  string service = 1;
-  string actor = 2;
-  string reason = 3;
-}
-message DropSuspectsResponse {
-  uint64 revision = 1;
-  uint32 instances = 2;
-}
-message RegisterStreamRequest {
-  string service = 1;
-  string id = 2;
-  string address = 3;
-  uint32 port = 4;
-  string protocol = 5;
-  oneof weight_set {
-    uint32 weight = 6;
-  }
-  string zone = 7;
-  map<string, string> tags = 8;
-  InstanceState state = 9;
-  map<string, uint32> ports = 10;
-  string base_path = 11;
-  bool takeover = 12;
-  uint32 session_timeout_ms = 13;
-  oneof grace_ms_set {
-    uint32 grace_ms = 14;
-  }
-  string label = 15;
-  repeated CheckReport checks = 16;
-}
-enum RegistrationStatus {
-  REGISTRATION_STATUS_UNSPECIFIED = 0;
-  REGISTERED = 1;
-  REPLACED = 2;
-}
-message RegisterStreamResponse {
-  Instance instance = 1;
-  InstanceState state = 2;
-  uint64 revision = 3;
-  RegistrationStatus status = 4;
-  string cluster_epoch = 15;
-}
-message SetStateRequest {
-  string service = 1;
-  string id = 2;
-  InstanceState state = 3;
-}
-message SetStateResponse {
-  uint64 revision = 1;
-  uint32 drain_wait_ms = 2;
-}
-message ReportCheckRequest {
-  string service = 1;
-  string id = 2;
-  CheckReport check = 3;
-  uint64 incarnation = 4;
-}
-message ReportCheckResponse {
-  uint64 revision = 1;
-}
-message RegisterTtlRequest {
-  string service = 1;
-  string id = 2;
-  string address = 3;
-  uint32 port = 4;
-  string protocol = 5;
-  oneof weight_set {
-    uint32 weight = 6;
-  }
-  string zone = 7;
-  map<string, string> tags = 8;
-  InstanceState state = 9;
-  map<string, uint32> ports = 10;
-  string base_path = 11;
-  bool takeover = 12;
-  uint32 ttl_ms = 13;
-  string label = 14;
-  repeated CheckReport checks = 15;
-}
-message RegisterTtlResponse {
-  Instance instance = 1;
-  uint64 revision = 2;
-  uint32 renew_after_ms = 3;
-  uint32 drain_wait_ms = 4;
-}
-message DeregisterTtlRequest {
-  string service = 1;
-  string id = 2;
-  string address = 3;
-  uint32 port = 4;
-}
-message DeregisterTtlResponse {
-  uint64 revision = 1;
-}
-`,
-  'rollcall/v1/cluster.proto': `
-syntax = "proto3";
-package rollcall.v1;
-import "rollcall/v1/calls.proto";
-import "rollcall/v1/errors.proto";
-import "rollcall/v1/tree.proto";
-service Cluster {
-  rpc Status(StatusRequest) returns (StatusResponse);
-  rpc Members(MembersRequest) returns (MembersResponse);
-  rpc Audit(AuditRequest) returns (AuditResponse);
-  rpc Events(EventsRequest) returns (EventsResponse);
-  rpc Callers(CallersRequest) returns (CallersResponse);
-  rpc Calls(CallsRequest) returns (CallsResponse);
-  rpc Diagnose(DiagnoseRequest) returns (DiagnoseResponse);
-  rpc ForwardToMember(ForwardToMemberRequest) returns (ForwardToMemberResponse);
-  rpc SlowRequests(SlowRequestsRequest) returns (SlowRequestsResponse);
-  rpc LargestNodes(LargestNodesRequest) returns (LargestNodesResponse);
-  rpc ChangeMember(ChangeMemberRequest) returns (ChangeMemberResponse);
-  rpc Backup(BackupRequest) returns (stream BackupResponse);
-  rpc Namespaces(NamespacesRequest) returns (NamespacesResponse);
-  rpc CreateNamespace(CreateNamespaceRequest) returns (CreateNamespaceResponse);
-  rpc RemoveNamespace(RemoveNamespaceRequest) returns (RemoveNamespaceResponse);
-}
-message NamespacesRequest {}
-message Namespace {
-  string name = 1;
-  uint32 nodes = 2;
-  uint32 sessions = 3;
-  uint64 max_nodes = 4;
-  uint64 max_bytes = 5;
-}
-message NamespacesResponse {
-  repeated Namespace namespaces = 1;
-  uint64 revision = 2;
-}
-message CreateNamespaceRequest {
-  string name = 1;
-  string actor = 2;
-  string reason = 3;
-}
-message CreateNamespaceResponse {
-  uint64 revision = 1;
-}
-message RemoveNamespaceRequest {
-  string name = 1;
-  bool recursive = 2;
-  string actor = 3;
-  string reason = 4;
-}
-message RemoveNamespaceResponse {
-  uint64 revision = 1;
-}
-message StatusRequest {}
-message StatusResponse {
-  string cluster_id = 1;
-  string member_id = 2;
-  string name = 3;
-  string version = 4;
-  string leader = 5;
-  bool has_quorum = 6;
-  uint64 term = 7;
-  uint64 commit_index = 8;
-  uint64 applied_index = 9;
-  uint32 sessions = 10;
-  uint32 watches = 11;
-  uint32 nodes = 12;
-  uint32 services = 13;
-  uint64 uptime_ms = 14;
-  uint64 confirmation_age_ms = 15;
-  uint32 connections = 16;
-  uint64 compact_revision = 17;
-  uint64 checkpoint_index = 18;
-  uint64 disk_free_bytes = 19;
-  string disk = 20;
-  bool corrupt = 21;
-  uint32 generation = 22;
-  uint32 cluster_version = 23;
-  uint32 max_supported_version = 24;
-  uint32 target_voters = 25;
-  uint64 certificate_expires_at = 26;
-  bool auto_upgrade = 27;
-  uint64 time = 28;
-  uint64 requests = 29;
-  double longest_request_ms = 30;
-  uint64 cpu_ms = 31;
-  uint32 clients = 32;
-  string access_mode = 33;
-  repeated ExpiringToken expiring_tokens = 34;
-  uint32 expiring_token_count = 35;
-}
-message ExpiringToken {
-  string name = 1;
-  uint64 expires_at = 2;
-}
-message MembersRequest {}
-message MemberInfo {
-  string id = 1;
-  string name = 2;
-  string address = 3;
-  string peer_address = 4;
-  string http_address = 5;
-  string role = 6;
-  uint64 term = 7;
-  uint64 commit_index = 8;
-  uint64 applied_index = 9;
-  uint32 pid = 10;
-  string version = 11;
-  string disk = 12;
-  uint32 max_supported_version = 13;
-  string configured_address = 14;
-  bool voter = 15;
-  string peer_auth = 16;
-}
-message MembersResponse {
-  repeated MemberInfo members = 1;
-}
-message AuditRequest {
-  Consistency consistency = 1;
-  uint64 min_revision = 2;
-  uint32 limit = 3;
-  uint64 before = 4;
-  bool values = 5;
-}
-message AuditEntry {
-  uint64 revision = 1;
-  uint64 time = 2;
-  string action = 3;
-  string subject = 4;
-  string actor = 5;
-  string reason = 6;
-}
-message AuditResponse {
-  repeated AuditEntry entries = 1;
-  uint64 revision = 2;
-  uint64 next_before = 3;
-}
-message EventsRequest {
-  uint64 since = 1;
-  string instance = 2;
-}
-message CommonAttribute {
-  string name = 1;
-  string value = 2;
-  uint32 count = 3;
-}
-message BulkChangeEvent {
-  string kind = 1;
-  uint64 until = 2;
-  uint64 revision = 3;
-  uint32 count = 4;
-  repeated string names = 5;
-  uint32 sample = 6;
-  repeated CommonAttribute common_attributes = 7;
-  bool partial = 8;
-}
-message HealthChangeEvent {
-  uint64 first_time = 1;
-  uint64 revision = 2;
-  uint32 count = 3;
-  string service = 4;
-  string id = 5;
-  string check = 6;
-  string status = 7;
-  string output = 8;
-}
-message LeaderEvent {
-  uint64 term = 1;
-  string leader = 2;
-  uint64 leaderless_ms = 3;
-}
-message LogEvent {
-  string level = 1;
-  string event = 2;
-  string text = 3;
-}
-message ClusterEvent {
-  uint64 time = 1;
-  oneof kind {
-    BulkChangeEvent bulk_change = 2;
-    LeaderEvent leader = 3;
-    LogEvent log = 4;
-    HealthChangeEvent health = 5;
-  }
-}
-message EventsResponse {
-  string member = 1;
-  uint64 since = 2;
-  repeated ClusterEvent events = 3;
-}
-message CallersRequest {
-  string service = 1;
-  uint32 limit = 2;
-}
-message Caller {
-  repeated string identities = 1;
-  uint64 session = 2;
-  string label = 3;
-  string state = 4;
-  uint64 behind_ms = 5;
-  repeated string services = 6;
-  uint32 watches = 7;
-}
-message CallersResponse {
-  string member = 1;
-  repeated Caller callers = 2;
-  uint32 current = 3;
-  uint32 behind = 4;
-  uint32 stale = 5;
-}
-message DiagnoseRequest {}
-message DiagnoseResponse {
-  string runtime = 1;
-  string system = 2;
-  oneof open_files_known {
-    uint32 open_files = 3;
-  }
-  oneof open_files_max_known {
-    uint32 open_files_max = 4;
-  }
-  uint32 connections_max = 5;
-  uint64 resident_bytes = 6;
-  uint64 memory_bytes = 7;
-  uint64 heap_bytes = 8;
-  uint64 heap_bytes_max = 9;
-  oneof swapped_bytes_known {
-    uint64 swapped_bytes = 10;
-  }
-  double load_average = 11;
-  uint32 processors = 12;
-  double event_loop_lag_ms = 13;
-  oneof disk_free_bytes_known {
-    uint64 disk_free_bytes = 14;
-  }
-  oneof disk_bytes_known {
-    uint64 disk_bytes = 15;
-  }
-  repeated double writes_ms = 16;
-  string write_error = 17;
-  repeated PeerProbe peer_probes = 18;
-  string certificate_error = 19;
-}
-message PeerProbe {
-  string member = 1;
-  string port = 2;
-  string address = 3;
-  double ms = 4;
-  string error = 5;
-}
-message ForwardToMemberRequest {
-  string member = 1;
-  string method = 2;
-  bytes request = 3;
-}
-message ForwardToMemberResponse {
-  oneof result {
-    bytes response = 1;
-    ErrorDetail error = 2;
-  }
-}
-message SlowRequestsRequest {
-  uint64 since = 1;
-}
-message SlowRequest {
-  uint64 time = 1;
-  string method = 2;
-  string code = 3;
-  double ms = 4;
-  string subject = 5;
-  string from = 6;
-}
-message SlowRequestsResponse {
-  string member = 1;
-  repeated SlowRequest requests = 2;
-}
-message LargestNodesRequest {
-  uint32 count = 1;
-}
-message LargeNode {
-  string path = 1;
-  uint32 bytes = 2;
-  uint32 children = 3;
-}
-message LargestNodesResponse {
-  repeated LargeNode by_bytes = 1;
-  repeated LargeNode by_children = 2;
-}
-message BackupRequest {}
-message BackupResponse {
-  bytes block = 1;
-}
-message ChangeMemberRequest {
-  string action = 1;
-  string name = 2;
-  bool dry_run = 3;
-  string actor = 4;
-  string reason = 5;
-  uint32 voters = 6;
-  bool auto = 7;
-}
-message ChangeMemberResponse {
-  string text = 1;
-  uint64 revision = 2;
-}
-`,
-  'rollcall/v1/errors.proto': `
-syntax = "proto3";
-package rollcall.v1;
-enum FailureOutcome {
-  FAILURE_OUTCOME_NOT_APPLIED = 0;
-  FAILURE_OUTCOME_UNKNOWN = 1;
-}
-message ErrorDetail {
-  string code = 1;
-  bool retryable = 2;
-  FailureOutcome outcome = 3;
-  string message = 4;
-  uint32 retry_after_ms = 5;
-  sint32 position = 6;
-  string reason = 7;
-}
-`,
-  'rollcall/v1/sessions.proto': `
-syntax = "proto3";
-package rollcall.v1;
-import "rollcall/v1/calls.proto";
-import "rollcall/v1/catalog.proto";
-import "rollcall/v1/errors.proto";
-import "rollcall/v1/tree.proto";
-service Sessions {
-  rpc List(ListSessionsRequest) returns (ListSessionsResponse);
-  rpc Get(GetSessionRequest) returns (GetSessionResponse);
-  rpc Revoke(RevokeSessionRequest) returns (RevokeSessionResponse);
-  rpc Stream(stream StreamRequest) returns (stream StreamResponse);
-}
-message OpenSessionRequest {
-  bytes secret = 1;
-  uint32 timeout_ms = 2;
-  uint32 grace_ms = 3;
-  string label = 4;
-}
-message OpenSessionResponse {
-  uint64 session = 1;
-  uint32 timeout_ms = 2;
-  uint32 grace_ms = 3;
-  uint32 epoch = 4;
-  uint64 last_seq = 5;
-}
-message CloseSessionRequest {}
-message SessionInfo {
-  uint64 session = 1;
-  uint32 timeout_ms = 2;
-  uint32 grace_ms = 3;
-  uint32 epoch = 4;
-  bool detached = 5;
-  uint64 last_seq = 6;
-  uint64 last_revision = 7;
-  uint32 nodes = 8;
-  string label = 9;
-  uint64 opened_at = 10;
-  string member = 11;
-}
-message ListSessionsRequest {
-  Consistency consistency = 1;
-  uint64 min_revision = 2;
-  uint32 limit = 3;
-  uint64 after = 4;
-}
-message ListSessionsResponse {
-  repeated SessionInfo sessions = 1;
-  uint64 revision = 2;
-  uint64 next_after = 3;
-}
-message GetSessionRequest {
-  uint64 session = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  uint32 limit = 4;
-  string after = 5;
-}
-message GetSessionResponse {
-  SessionInfo session = 1;
-  repeated string paths = 2;
-  uint64 revision = 3;
-  string next_after = 4;
-}
-message RevokeSessionRequest {
-  uint64 session = 1;
-  string actor = 2;
-  string reason = 3;
-}
-message RevokeSessionResponse {
-  uint64 revision = 1;
-  uint32 nodes = 2;
-}
-message AttachRequest {
-  uint64 session = 1;
-  bytes secret = 2;
-}
-message StreamRequest {
-  repeated StreamOperation operations = 1;
-  uint64 acked_seq = 2;
-  uint64 touch = 3;
-  CallReport calls = 4;
-  bool bookmark_on_touch = 5;
-}
-message StreamOperation {
-  uint64 id = 1;
-  uint64 seq = 2;
-  uint32 timeout_ms = 3;
-  oneof operation {
-    OpenSessionRequest open = 10;
-    AttachRequest attach = 11;
-    CloseSessionRequest close = 12;
-    CreateRequest create = 13;
-    SetRequest set = 14;
-    DeleteRequest delete = 15;
-    TransactRequest transact = 16;
-    GetRequest get = 17;
-    ListRequest list = 18;
-    RegisterRequest register = 19;
-    UpdateInstanceRequest update_instance = 20;
-    DeregisterRequest deregister = 21;
-    ServicesRequest services = 22;
-    InstancesRequest instances = 23;
-    WatchRequest watch = 24;
-    uint64 unwatch = 25;
-    bool skip = 26;
-    GetAclRequest get_acl = 27;
-    SetAclRequest set_acl = 28;
-    HistoryRequest history = 29;
-    ReportCheckRequest report_check = 30;
-  }
-  InstanceFilter watch_filter = 4;
-}
-message StreamResponse {
-  repeated StreamItem items = 1;
-  string cluster_epoch = 15;
-}
-message StreamItem {
-  oneof item {
-    OperationResponse response = 1;
-    StreamWatchResponse watch = 2;
-    uint64 touched = 3;
-    uint64 bookmark = 4;
-    Stale stale = 5;
-    uint64 live = 6;
-    SessionEnded ended = 7;
-    bool progress = 8;
-    MemberAddresses members = 9;
-  }
-}
-message MemberAddresses {
-  repeated string addresses = 1;
-}
-message SessionEnded {
-  string cause = 1;
-}
-message StreamWatchResponse {
-  uint64 id = 1;
-  WatchResponse response = 2;
-}
-message OperationResponse {
-  uint64 id = 1;
-  oneof result {
-    ErrorDetail error = 10;
-    OpenSessionResponse open = 11;
-    CreateResponse create = 13;
-    SetResponse set = 14;
-    DeleteResponse delete = 15;
-    TransactResponse transact = 16;
-    GetResponse get = 17;
-    ListResponse list = 18;
-    RegisterResponse register = 19;
-    ServicesResponse services = 22;
-    InstancesResponse instances = 23;
-    GetAclResponse get_acl = 27;
-    HistoryResponse history = 29;
-    uint64 done = 26;
-  }
-}
-`,
-  'rollcall/v1/tree.proto': `
-syntax = "proto3";
-package rollcall.v1;
-service Tree {
-  rpc Create(CreateRequest) returns (CreateResponse);
-  rpc Set(SetRequest) returns (SetResponse);
-  rpc Delete(DeleteRequest) returns (DeleteResponse);
-  rpc Get(GetRequest) returns (GetResponse);
-  rpc List(ListRequest) returns (ListResponse);
-  rpc GetAcl(GetAclRequest) returns (GetAclResponse);
-  rpc SetAcl(SetAclRequest) returns (SetResponse);
-  rpc History(HistoryRequest) returns (HistoryResponse);
-  rpc PurgeHistory(PurgeHistoryRequest) returns (PurgeHistoryResponse);
-  rpc Quotas(QuotasRequest) returns (QuotasResponse);
-  rpc SetQuota(SetQuotaRequest) returns (SetQuotaResponse);
-  rpc Transact(TransactRequest) returns (TransactResponse);
-  rpc Watch(WatchRequest) returns (stream WatchResponse);
-}
-enum NodeKind {
-  NODE_KIND_PERSISTENT = 0;
-  NODE_KIND_EPHEMERAL = 1;
-  NODE_KIND_CONTAINER = 2;
-  NODE_KIND_TTL = 3;
-}
-enum Consistency {
-  CONSISTENCY_LINEARIZABLE = 0;
-  CONSISTENCY_SESSION = 1;
-}
-message Stat {
-  uint64 create_revision = 1;
-  uint64 modify_revision = 2;
-  uint64 children_revision = 3;
-  uint64 create_time = 4;
-  uint64 modify_time = 5;
-  uint32 version = 6;
-  uint64 create_count = 7;
-  uint32 acl_version = 8;
-  uint64 owner = 9;
-  uint32 data_length = 10;
-  uint32 child_count = 11;
-  NodeKind kind = 12;
-  uint64 ttl_ms = 13;
-  uint32 ordinal = 14;
-  uint64 sequence = 15;
-  uint64 incarnation = 16;
-}
-message Node {
-  string path = 1;
-  bytes data = 2;
-  Stat stat = 3;
-  bool null_data = 4;
-}
-message AclEntry {
-  string scheme = 1;
-  string id = 2;
-  uint32 permissions = 3;
-}
-message CreateRequest {
-  string path = 1;
-  bytes data = 2;
-  NodeKind kind = 3;
-  bool sequential = 4;
-  uint64 ttl_ms = 5;
-  repeated AclEntry acl = 6;
-  bool null_data = 7;
-}
-message CreateResponse {
-  string path = 1;
-  Stat stat = 2;
-  uint64 revision = 3;
-}
-message SetRequest {
-  string path = 1;
-  bytes data = 2;
-  oneof version_set {
-    uint32 version = 3;
-  }
-  bool null_data = 4;
-}
-message SetResponse {
-  Stat stat = 1;
-  uint64 revision = 2;
-  uint32 drain_wait_ms = 3;
-}
-message DeleteRequest {
-  string path = 1;
-  oneof version_set {
-    uint32 version = 2;
-  }
-  bool recursive = 3;
-  string actor = 4;
-  string reason = 5;
-}
-message DeleteResponse {
-  uint64 revision = 1;
-  uint32 nodes = 2;
-}
-message GetAclRequest {
-  string path = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-}
-message GetAclResponse {
-  repeated AclEntry acl = 1;
-  Stat stat = 2;
-  uint64 revision = 3;
-}
-message SetAclRequest {
-  string path = 1;
-  repeated AclEntry acl = 2;
-  oneof version_set {
-    uint32 version = 3;
-  }
-}
-message HistoryRequest {
-  string path = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-}
-message NodeVersion {
-  uint64 revision = 1;
-  uint64 time = 2;
-  uint32 version = 3;
-  string actor = 4;
-  string reason = 5;
-  bytes data = 6;
-  repeated AclEntry acl = 7;
-  Replacement end = 8;
-}
-message Replacement {
-  uint64 revision = 1;
-  uint64 time = 2;
-  string actor = 3;
-  string reason = 4;
-  bool deleted = 5;
-}
-message HistoryResponse {
-  repeated NodeVersion values = 1;
-  uint64 revision = 2;
-}
-message PurgeHistoryRequest {
-  string path = 1;
-  uint64 value = 2;
-  string actor = 3;
-  string reason = 4;
-}
-message PurgeHistoryResponse {
-  uint64 revision = 1;
-  uint32 values = 2;
-}
-message QuotasRequest {
-  Consistency consistency = 1;
-  uint64 min_revision = 2;
-}
-message Quota {
-  string path = 1;
-  uint64 max_nodes = 2;
-  uint64 max_bytes = 3;
-  uint64 nodes = 4;
-  uint64 bytes = 5;
-}
-message QuotasResponse {
-  repeated Quota quotas = 1;
-  uint64 revision = 2;
-}
-message SetQuotaRequest {
-  string path = 1;
-  uint64 max_nodes = 2;
-  uint64 max_bytes = 3;
-  string actor = 4;
-  string reason = 5;
-}
-message SetQuotaResponse {
-  uint64 revision = 1;
-}
-message GetRequest {
-  string path = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  bool with_protocol_data = 40;
-}
-message GetResponse {
-  Node node = 1;
-  uint64 revision = 2;
-  ProtocolData protocol_data = 40;
-}
-message ProtocolData {
-  string protocol = 1;
-  string json = 2;
-}
-message ListRequest {
-  string path = 1;
-  Consistency consistency = 2;
-  uint64 min_revision = 3;
-  uint32 limit = 4;
-  string after = 5;
-  bool with_data = 6;
-  bool recursive = 7;
-}
-message ListResponse {
-  repeated Node nodes = 1;
-  uint64 revision = 2;
-  string next_after = 3;
-}
-message Guard {
-  string path = 1;
-  oneof exists_set {
-    bool exists = 2;
-  }
-  oneof version_set {
-    uint32 version = 3;
-  }
-  oneof create_revision_set {
-    uint64 create_revision = 4;
-  }
-  oneof modify_revision_set {
-    uint64 modify_revision = 5;
-  }
-  oneof owner_set {
-    uint64 owner = 6;
-  }
-  oneof data_set {
-    bytes data = 7;
-  }
-  oneof children_revision_set {
-    uint64 children_revision = 8;
-  }
-}
-message AdvanceCountersRequest {
-  string path = 1;
-  uint32 version = 2;
-  uint64 create_count = 3;
-}
-message Operation {
-  oneof operation {
-    CreateRequest create = 1;
-    SetRequest set = 2;
-    DeleteRequest delete = 3;
-    AdvanceCountersRequest advance_counters = 4;
-  }
-}
-message TransactRequest {
-  repeated Guard guards = 1;
-  repeated Operation operations = 2;
-  string actor = 3;
-  string reason = 4;
-}
-message TransactResponse {
-  repeated OperationResult results = 1;
-  uint64 revision = 2;
-}
-message OperationResult {
-  oneof result {
-    CreateResponse create = 1;
-    SetResponse set = 2;
-    DeleteResponse delete = 3;
-  }
-}
-enum WatchScope {
-  WATCH_SCOPE_NODE = 0;
-  WATCH_SCOPE_CHILDREN = 1;
-  WATCH_SCOPE_SUBTREE = 2;
-}
-message WatchRequest {
-  string path = 1;
-  WatchScope scope = 2;
-  oneof start {
-    bool snapshot = 3;
-    uint64 after_revision = 4;
-  }
-}
-enum EventType {
-  EVENT_TYPE_CREATED = 0;
-  EVENT_TYPE_CHANGED = 1;
-  EVENT_TYPE_DELETED = 2;
-  EVENT_TYPE_OVERRIDDEN = 3;
-  EVENT_TYPE_HEALTH_CHANGED = 4;
-}
-message Event {
-  EventType type = 1;
-  Node node = 2;
-  string cause = 3;
-  Override override = 4;
-  InstanceHealth health = 5;
-}
-message Override {
-  string action = 1;
-  string actor = 2;
-  string reason = 3;
-  uint64 until = 4;
-  uint64 revision = 5;
-}
-message HealthCheck {
-  string id = 1;
-  string kind = 2;
-  string status = 3;
-  string output = 4;
-  uint64 since = 5;
-  bool timed_out = 6;
-}
-message Maintenance {
-  string scope = 1;
-  string reason = 2;
-}
-message InstanceHealth {
-  repeated HealthCheck checks = 1;
-  repeated Maintenance maintenance = 2;
-  uint64 revision = 3;
-}
-message WatchResponse {
-  oneof kind {
-    Snapshot snapshot = 1;
-    Events events = 2;
-    uint64 bookmark = 3;
-    Stale stale = 4;
-    uint64 live = 5;
-  }
-  string cluster_epoch = 15;
-}
-message Snapshot {
-  repeated SnapshotNode nodes = 1;
-  uint64 revision = 2;
-  bool complete = 3;
-  bool resync = 4;
-  bool restarted = 5;
-  bool epoch_changed = 6;
-}
-message SnapshotNode {
-  Node node = 1;
-  Override override = 2;
-  InstanceHealth health = 3;
-}
-message Events {
-  uint64 revision = 1;
-  repeated Event events = 2;
-  bool more = 3;
-}
-message Stale {
-  uint64 age_ms = 1;
-}
-`,
+/** Generated from proto/ by scripts/proto.mjs: do not edit. Messages, enums and services by package, as protobufjs JSON. */
+export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  'grpc.health.v1': {
+    HealthListRequest: '{"fields":{}}',
+    HealthListResponse: '{"fields":{"statuses":{"keyType":"string","type":"HealthCheckResponse","id":1}}}',
+    HealthCheckRequest: '{"fields":{"service":{"type":"string","id":1}}}',
+    HealthCheckResponse: '{"fields":{"status":{"type":"ServingStatus","id":1}},"nested":{"ServingStatus":{"values":{"UNKNOWN":0,"SERVING":1,"NOT_SERVING":2,"SERVICE_UNKNOWN":3}}}}',
+    Health: '{"methods":{"Check":{"requestType":"HealthCheckRequest","responseType":"HealthCheckResponse"},"Watch":{"requestType":"HealthCheckRequest","responseType":"HealthCheckResponse","responseStream":true},"List":{"requestType":"HealthListRequest","responseType":"HealthListResponse"}}}',
+  },
+  'grpc.reflection.v1': {
+    ServerReflection: '{"methods":{"ServerReflectionInfo":{"requestType":"ServerReflectionRequest","requestStream":true,"responseType":"ServerReflectionResponse","responseStream":true}}}',
+    ServerReflectionRequest: '{"oneofs":{"messageRequest":{"oneof":["fileByFilename","fileContainingSymbol","fileContainingExtension","allExtensionNumbersOfType","listServices"]}},"fields":{"host":{"type":"string","id":1},"fileByFilename":{"type":"string","id":3},"fileContainingSymbol":{"type":"string","id":4},"fileContainingExtension":{"type":"ExtensionRequest","id":5},"allExtensionNumbersOfType":{"type":"string","id":6},"listServices":{"type":"string","id":7}}}',
+    ExtensionRequest: '{"fields":{"containingType":{"type":"string","id":1},"extensionNumber":{"type":"int32","id":2}}}',
+    ServerReflectionResponse: '{"oneofs":{"messageResponse":{"oneof":["fileDescriptorResponse","allExtensionNumbersResponse","listServicesResponse","errorResponse"]}},"fields":{"validHost":{"type":"string","id":1},"originalRequest":{"type":"ServerReflectionRequest","id":2},"fileDescriptorResponse":{"type":"FileDescriptorResponse","id":4},"allExtensionNumbersResponse":{"type":"ExtensionNumberResponse","id":5},"listServicesResponse":{"type":"ListServiceResponse","id":6},"errorResponse":{"type":"ErrorResponse","id":7}}}',
+    FileDescriptorResponse: '{"fields":{"fileDescriptorProto":{"rule":"repeated","type":"bytes","id":1}}}',
+    ExtensionNumberResponse: '{"fields":{"baseTypeName":{"type":"string","id":1},"extensionNumber":{"rule":"repeated","type":"int32","id":2}}}',
+    ListServiceResponse: '{"fields":{"service":{"rule":"repeated","type":"ServiceResponse","id":1}}}',
+    ServiceResponse: '{"fields":{"name":{"type":"string","id":1}}}',
+    ErrorResponse: '{"fields":{"errorCode":{"type":"int32","id":1},"errorMessage":{"type":"string","id":2}}}',
+  },
+  'rollcall.peer.v1': {
+    Peer: '{"methods":{"FetchCheckpoint":{"requestType":"FetchCheckpointRequest","responseType":"CheckpointChunk","responseStream":true},"Bootstrap":{"requestType":"BootstrapRequest","responseType":"BootstrapResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"Forward":{"requestType":"ForwardRequest","responseType":"ForwardResponse"}}}',
+    FetchCheckpointRequest: '{"fields":{"clusterId":{"type":"string","id":1},"memberId":{"type":"string","id":2},"index":{"type":"uint64","id":3},"term":{"type":"uint64","id":4},"afterKey":{"type":"bytes","id":5},"generation":{"type":"uint32","id":6},"nonce":{"type":"string","id":7}}}',
+    CheckpointChunk: '{"fields":{"meta":{"type":"bytes","id":1},"rows":{"type":"bytes","id":2},"done":{"type":"bool","id":3}}}',
+    InitialMember: '{"fields":{"name":{"type":"string","id":1},"id":{"type":"string","id":2},"peerAddress":{"type":"string","id":3},"maxSupportedVersion":{"type":"uint32","id":4}}}',
+    BootstrapRequest: '{"fields":{"name":{"type":"string","id":1},"memberId":{"type":"string","id":2},"clusterId":{"type":"string","id":3},"initialMembers":{"rule":"repeated","type":"InitialMember","id":4},"protocolVersion":{"type":"uint32","id":5},"generation":{"type":"uint32","id":6},"nonce":{"type":"string","id":7},"clusterName":{"type":"string","id":8},"version":{"type":"uint32","id":9}}}',
+    BootstrapResponse: '{"fields":{"name":{"type":"string","id":1},"memberId":{"type":"string","id":2},"clusterId":{"type":"string","id":3},"initialMembers":{"rule":"repeated","type":"InitialMember","id":4},"protocolVersion":{"type":"uint32","id":5},"generation":{"type":"uint32","id":6},"nonce":{"type":"string","id":7},"clusterName":{"type":"string","id":8},"empty":{"type":"bool","id":9},"version":{"type":"uint32","id":10}}}',
+    JoinRequest: '{"fields":{"name":{"type":"string","id":1},"memberId":{"type":"string","id":2},"peerAddress":{"type":"string","id":3},"clusterId":{"type":"string","id":4},"generation":{"type":"uint32","id":5},"nonce":{"type":"string","id":6}}}',
+    JoinResponse: '{"fields":{"code":{"type":"string","id":1},"text":{"type":"string","id":2},"settled":{"type":"bool","id":3}}}',
+    ForwardRequest: '{"fields":{"clusterId":{"type":"string","id":1},"generation":{"type":"uint32","id":2},"nonce":{"type":"string","id":3},"request":{"type":"bytes","id":4},"client":{"type":"string","id":5},"identities":{"rule":"repeated","type":"string","id":6},"namespace":{"type":"string","id":7}}}',
+    ForwardResponse: '{"fields":{"response":{"type":"bytes","id":1}}}',
+  },
+  'rollcall.v1': {
+    Access: '{"methods":{"Rules":{"requestType":"RulesRequest","responseType":"RulesResponse"},"SetRule":{"requestType":"SetRuleRequest","responseType":"SetRuleResponse"},"RemoveRule":{"requestType":"RemoveRuleRequest","responseType":"RemoveRuleResponse"},"Preview":{"requestType":"PreviewRequest","responseType":"PreviewResponse"},"Explain":{"requestType":"ExplainRequest","responseType":"ExplainResponse"}}}',
+    AccessRule: '{"fields":{"kind":{"type":"string","id":1},"name":{"type":"string","id":2},"mode":{"type":"string","id":3},"grants":{"rule":"repeated","type":"string","id":4},"roles":{"rule":"repeated","type":"string","id":5},"hash":{"type":"string","id":6},"expiresAt":{"type":"uint64","id":7},"issuer":{"type":"string","id":8},"audience":{"type":"string","id":9},"keys":{"type":"string","id":10},"previousExpiresAt":{"type":"uint64","id":11},"ttlMs":{"type":"uint64","id":12}}}',
+    RulesRequest: '{"fields":{}}',
+    RulesResponse: '{"fields":{"rules":{"rule":"repeated","type":"AccessRule","id":1},"revision":{"type":"uint64","id":2}}}',
+    SetRuleRequest: '{"fields":{"rule":{"type":"AccessRule","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3},"allowDeregistrations":{"type":"bool","id":4},"allowUnauthenticatedPeers":{"type":"bool","id":5}}}',
+    SetRuleResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    RemoveRuleRequest: '{"fields":{"kind":{"type":"string","id":1},"name":{"type":"string","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4},"allowDeregistrations":{"type":"bool","id":5}}}',
+    RemoveRuleResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    PreviewRequest: '{"fields":{"rule":{"type":"AccessRule","id":1},"removed":{"type":"bool","id":2}}}',
+    PreviewResponse: '{"fields":{"losses":{"rule":"repeated","type":"ServiceLoss","id":1}}}',
+    ServiceLoss: '{"fields":{"service":{"type":"string","id":1},"instances":{"type":"uint32","id":2},"leaving":{"type":"uint32","id":3}}}',
+    ExplainRequest: '{"fields":{"identities":{"rule":"repeated","type":"string","id":1},"verb":{"type":"string","id":2},"path":{"type":"string","id":3}}}',
+    ExplainResponse: '{"fields":{"allowed":{"type":"bool","id":1},"reason":{"type":"string","id":2},"mode":{"type":"string","id":3},"identities":{"rule":"repeated","type":"string","id":4}}}',
+    CallTimes: '{"fields":{"failures":{"type":"uint64","id":1},"sumUs":{"type":"uint64","id":2},"maxUs":{"type":"uint64","id":3},"steps":{"rule":"repeated","type":"uint32","id":4},"clientErrors":{"type":"uint64","id":5}}}',
+    InstanceCalls: '{"fields":{"id":{"type":"string","id":1},"times":{"type":"CallTimes","id":2},"isNew":{"type":"bool","id":3}}}',
+    ServiceCalls: '{"fields":{"service":{"type":"string","id":1},"instances":{"rule":"repeated","type":"InstanceCalls","id":2},"split":{"type":"string","id":3}}}',
+    CallReport: '{"fields":{"services":{"rule":"repeated","type":"ServiceCalls","id":1}}}',
+    CallsRequest: '{"fields":{"service":{"type":"string","id":1},"minutes":{"type":"uint32","id":2},"localOnly":{"type":"bool","id":3}}}',
+    CallsRow: '{"fields":{"name":{"type":"string","id":1},"time":{"type":"uint64","id":2},"requests":{"type":"uint64","id":3},"failures":{"type":"uint64","id":4},"medianMs":{"type":"double","id":5},"p99Ms":{"type":"double","id":6},"maxMs":{"type":"double","id":7},"callers":{"type":"uint32","id":8},"times":{"type":"CallTimes","id":9}}}',
+    SplitCalls: '{"fields":{"identityHash":{"type":"uint32","id":1},"oldVersion":{"type":"CallTimes","id":2},"newVersion":{"type":"CallTimes","id":3}}}',
+    CallsResponse: '{"fields":{"services":{"rule":"repeated","type":"CallsRow","id":1},"instances":{"rule":"repeated","type":"CallsRow","id":2},"minutes":{"rule":"repeated","type":"CallsRow","id":3},"unreachableMembers":{"rule":"repeated","type":"string","id":4},"split":{"type":"string","id":5},"reports":{"rule":"repeated","type":"SplitCalls","id":6},"deniedReports":{"type":"uint64","id":7}}}',
+    Catalog: '{"methods":{"Services":{"requestType":"ServicesRequest","responseType":"ServicesResponse"},"Instances":{"requestType":"InstancesRequest","responseType":"InstancesResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"Register":{"requestType":"RegisterRequest","responseType":"RegisterResponse"},"PreviewRegister":{"requestType":"RegisterRequest","responseType":"PreviewRegisterResponse"},"Deregister":{"requestType":"DeregisterRequest","responseType":"DeregisterResponse"},"GetService":{"requestType":"GetServiceRequest","responseType":"GetServiceResponse"},"SetService":{"requestType":"SetServiceRequest","responseType":"SetServiceResponse"},"SetOverride":{"requestType":"SetOverrideRequest","responseType":"SetOverrideResponse"},"DeleteOverride":{"requestType":"DeleteOverrideRequest","responseType":"DeleteOverrideResponse"},"Overrides":{"requestType":"OverridesRequest","responseType":"OverridesResponse"},"Suspects":{"requestType":"SuspectsRequest","responseType":"SuspectsResponse"},"DropSuspects":{"requestType":"DropSuspectsRequest","responseType":"DropSuspectsResponse"},"Departures":{"requestType":"DeparturesRequest","responseType":"DeparturesResponse"},"RegisterStream":{"requestType":"RegisterStreamRequest","responseType":"RegisterStreamResponse","responseStream":true},"SetState":{"requestType":"SetStateRequest","responseType":"SetStateResponse"},"ReportCheck":{"requestType":"ReportCheckRequest","responseType":"ReportCheckResponse"},"RegisterTtl":{"requestType":"RegisterTtlRequest","responseType":"RegisterTtlResponse"},"DeregisterTtl":{"requestType":"DeregisterTtlRequest","responseType":"DeregisterTtlResponse"}}}',
+    InstanceState: '{"values":{"INSTANCE_STATE_UNSPECIFIED":0,"STARTING":1,"UP":2,"DRAINING":3,"DOWN":4}}',
+    Instance: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"address":{"type":"string","id":3},"port":{"type":"uint32","id":4},"protocol":{"type":"string","id":5},"url":{"type":"string","id":6},"weight":{"type":"uint32","id":7},"zone":{"type":"string","id":8},"tags":{"keyType":"string","type":"string","id":9},"state":{"type":"InstanceState","id":10},"sequence":{"type":"uint64","id":11},"revision":{"type":"uint64","id":12},"createRevision":{"type":"uint64","id":13},"incarnation":{"type":"uint64","id":14},"ports":{"keyType":"string","type":"uint32","id":15},"basePath":{"type":"string","id":16},"overridden":{"type":"bool","id":17},"ordinal":{"type":"uint32","id":18},"registeredAt":{"type":"uint64","id":19},"override":{"type":"Override","id":20},"suspect":{"type":"bool","id":21},"checks":{"rule":"repeated","type":"HealthCheck","id":22},"maintenance":{"rule":"repeated","type":"Maintenance","id":23}}}',
+    CheckReport: '{"fields":{"id":{"type":"string","id":1},"kind":{"type":"string","id":2},"status":{"type":"string","id":3},"output":{"type":"string","id":4}}}',
+    ServiceSettings: '{"fields":{"policy":{"type":"string","id":1},"minimumHealthy":{"type":"uint32","id":2},"fields":{"keyType":"string","type":"string","id":3},"version":{"type":"uint32","id":4},"revision":{"type":"uint64","id":5}}}',
+    GetServiceRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3}}}',
+    GetServiceResponse: '{"fields":{"service":{"type":"string","id":1},"exists":{"type":"bool","id":2},"settings":{"type":"ServiceSettings","id":3},"instances":{"type":"uint32","id":4},"subscribers":{"type":"uint32","id":5},"revision":{"type":"uint64","id":6}}}',
+    SetServiceRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"service":{"type":"string","id":1},"settings":{"type":"ServiceSettings","id":2},"version":{"type":"uint32","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5}}}',
+    SetServiceResponse: '{"fields":{"settings":{"type":"ServiceSettings","id":1},"revision":{"type":"uint64","id":2}}}',
+    SetOverrideRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"action":{"type":"string","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5},"until":{"type":"uint64","id":6}}}',
+    SetOverrideResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    DeleteOverrideRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4}}}',
+    DeleteOverrideResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    OverridesRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5}}}',
+    OverrideOf: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"override":{"type":"Override","id":3}}}',
+    OverridesResponse: '{"fields":{"overrides":{"rule":"repeated","type":"OverrideOf","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
+    DeparturesRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"consistency":{"type":"Consistency","id":3},"minRevision":{"type":"uint64","id":4}}}',
+    Departure: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"revision":{"type":"uint64","id":3},"time":{"type":"uint64","id":4},"reason":{"type":"string","id":5},"address":{"type":"string","id":6},"port":{"type":"uint32","id":7},"sequence":{"type":"uint64","id":8},"createRevision":{"type":"uint64","id":9},"incarnation":{"type":"uint64","id":10},"session":{"type":"uint64","id":11},"sessionTimeoutMs":{"type":"uint32","id":12},"graceMs":{"type":"uint32","id":13},"member":{"type":"string","id":14},"actor":{"type":"string","id":15},"actorReason":{"type":"string","id":16}}}',
+    DeparturesResponse: '{"fields":{"departures":{"rule":"repeated","type":"Departure","id":1},"revision":{"type":"uint64","id":2}}}',
+    ServicesRequest: '{"fields":{"consistency":{"type":"Consistency","id":1},"minRevision":{"type":"uint64","id":2},"limit":{"type":"uint32","id":3},"after":{"type":"string","id":4}}}',
+    ServiceSummary: '{"fields":{"service":{"type":"string","id":1},"instances":{"type":"uint32","id":2},"expected":{"type":"uint32","id":3},"up":{"type":"uint32","id":4},"starting":{"type":"uint32","id":5},"draining":{"type":"uint32","id":6},"down":{"type":"uint32","id":7},"suspect":{"type":"uint32","id":8},"missing":{"type":"uint32","id":9},"since":{"type":"uint64","id":10},"health":{"type":"string","id":11},"reason":{"type":"string","id":12},"lost":{"type":"uint32","id":13},"failedShare":{"type":"double","id":14}}}',
+    ServicesResponse: '{"fields":{"services":{"rule":"repeated","type":"ServiceSummary","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
+    InstanceFilter: '{"fields":{"tags":{"keyType":"string","type":"string","id":1},"zone":{"type":"string","id":2},"states":{"rule":"repeated","type":"InstanceState","id":3}}}',
+    InstancesRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"filter":{"type":"InstanceFilter","id":4},"limit":{"type":"uint32","id":5},"after":{"type":"string","id":6},"appliesSplits":{"type":"bool","id":7}}}',
+    InstancesResponse: '{"fields":{"instances":{"rule":"repeated","type":"Instance","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
+    SubscribeRequest: '{"fields":{"service":{"type":"string","id":1},"filter":{"type":"InstanceFilter","id":2},"afterRevision":{"type":"uint64","id":3},"appliesSplits":{"type":"bool","id":4}}}',
+    SubscribeResponse: '{"oneofs":{"kind":{"oneof":["snapshot","changes","bookmark","stale","live","settings"]}},"fields":{"snapshot":{"type":"InstanceSnapshot","id":1},"changes":{"type":"InstanceChanges","id":2},"bookmark":{"type":"uint64","id":3},"stale":{"type":"Stale","id":4},"live":{"type":"uint64","id":5},"settings":{"type":"ServiceSettings","id":6},"clusterEpoch":{"type":"string","id":15}}}',
+    InstanceSnapshot: '{"fields":{"instances":{"rule":"repeated","type":"Instance","id":1},"revision":{"type":"uint64","id":2},"resync":{"type":"bool","id":3},"more":{"type":"bool","id":4},"epochChanged":{"type":"bool","id":5}}}',
+    ChangeType: '{"values":{"JOIN":0,"CHANGE":1,"LEAVE":2}}',
+    InstanceChange: '{"fields":{"type":{"type":"ChangeType","id":1},"instance":{"type":"Instance","id":2},"reason":{"type":"string","id":3}}}',
+    InstanceChanges: '{"fields":{"revision":{"type":"uint64","id":1},"changes":{"rule":"repeated","type":"InstanceChange","id":2},"more":{"type":"bool","id":3},"coalesced":{"type":"bool","id":4}}}',
+    RegisterRequest: '{"oneofs":{"weightSet":{"oneof":["weight"]}},"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"address":{"type":"string","id":3},"port":{"type":"uint32","id":4},"protocol":{"type":"string","id":5},"weight":{"type":"uint32","id":6},"zone":{"type":"string","id":7},"tags":{"keyType":"string","type":"string","id":8},"state":{"type":"InstanceState","id":9},"ports":{"keyType":"string","type":"uint32","id":10},"basePath":{"type":"string","id":11},"takeover":{"type":"bool","id":12},"static":{"type":"bool","id":13},"session":{"type":"uint64","id":14},"secret":{"type":"bytes","id":15},"registeredAt":{"type":"uint64","id":16},"checks":{"rule":"repeated","type":"CheckReport","id":17},"protocolData":{"type":"ProtocolData","id":40}}}',
+    RegisterResponse: '{"fields":{"instance":{"type":"Instance","id":1},"revision":{"type":"uint64","id":2},"tookOver":{"type":"bool","id":3}}}',
+    PreviewRegisterResponse: '{"fields":{"takesOver":{"type":"bool","id":1},"override":{"type":"Override","id":2},"revision":{"type":"uint64","id":3}}}',
+    UpdateInstanceRequest: '{"fields":{"instance":{"type":"RegisterRequest","id":1},"incarnation":{"type":"uint64","id":2}}}',
+    DeregisterRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"incarnation":{"type":"uint64","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5}}}',
+    DeregisterResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    SuspectsRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5}}}',
+    Suspect: '{"fields":{"instance":{"type":"Instance","id":1},"source":{"type":"string","id":2},"served":{"type":"bool","id":3},"timedOutAt":{"type":"uint64","id":4},"timeoutMs":{"type":"uint32","id":5},"expiresAt":{"type":"uint64","id":6}}}',
+    SuspectsResponse: '{"fields":{"suspects":{"rule":"repeated","type":"Suspect","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
+    DropSuspectsRequest: '{"fields":{"service":{"type":"string","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3}}}',
+    DropSuspectsResponse: '{"fields":{"revision":{"type":"uint64","id":1},"instances":{"type":"uint32","id":2}}}',
+    RegisterStreamRequest: '{"oneofs":{"weightSet":{"oneof":["weight"]},"graceMsSet":{"oneof":["graceMs"]}},"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"address":{"type":"string","id":3},"port":{"type":"uint32","id":4},"protocol":{"type":"string","id":5},"weight":{"type":"uint32","id":6},"zone":{"type":"string","id":7},"tags":{"keyType":"string","type":"string","id":8},"state":{"type":"InstanceState","id":9},"ports":{"keyType":"string","type":"uint32","id":10},"basePath":{"type":"string","id":11},"takeover":{"type":"bool","id":12},"sessionTimeoutMs":{"type":"uint32","id":13},"graceMs":{"type":"uint32","id":14},"label":{"type":"string","id":15},"checks":{"rule":"repeated","type":"CheckReport","id":16}}}',
+    RegistrationStatus: '{"values":{"REGISTRATION_STATUS_UNSPECIFIED":0,"REGISTERED":1,"REPLACED":2}}',
+    RegisterStreamResponse: '{"fields":{"instance":{"type":"Instance","id":1},"state":{"type":"InstanceState","id":2},"revision":{"type":"uint64","id":3},"status":{"type":"RegistrationStatus","id":4},"clusterEpoch":{"type":"string","id":15}}}',
+    SetStateRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"state":{"type":"InstanceState","id":3}}}',
+    SetStateResponse: '{"fields":{"revision":{"type":"uint64","id":1},"drainWaitMs":{"type":"uint32","id":2}}}',
+    ReportCheckRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"check":{"type":"CheckReport","id":3},"incarnation":{"type":"uint64","id":4}}}',
+    ReportCheckResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    RegisterTtlRequest: '{"oneofs":{"weightSet":{"oneof":["weight"]}},"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"address":{"type":"string","id":3},"port":{"type":"uint32","id":4},"protocol":{"type":"string","id":5},"weight":{"type":"uint32","id":6},"zone":{"type":"string","id":7},"tags":{"keyType":"string","type":"string","id":8},"state":{"type":"InstanceState","id":9},"ports":{"keyType":"string","type":"uint32","id":10},"basePath":{"type":"string","id":11},"takeover":{"type":"bool","id":12},"ttlMs":{"type":"uint32","id":13},"label":{"type":"string","id":14},"checks":{"rule":"repeated","type":"CheckReport","id":15}}}',
+    RegisterTtlResponse: '{"fields":{"instance":{"type":"Instance","id":1},"revision":{"type":"uint64","id":2},"renewAfterMs":{"type":"uint32","id":3},"drainWaitMs":{"type":"uint32","id":4}}}',
+    DeregisterTtlRequest: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"address":{"type":"string","id":3},"port":{"type":"uint32","id":4}}}',
+    DeregisterTtlResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    Tree: '{"methods":{"Create":{"requestType":"CreateRequest","responseType":"CreateResponse"},"Set":{"requestType":"SetRequest","responseType":"SetResponse"},"Delete":{"requestType":"DeleteRequest","responseType":"DeleteResponse"},"Get":{"requestType":"GetRequest","responseType":"GetResponse"},"List":{"requestType":"ListRequest","responseType":"ListResponse"},"GetAcl":{"requestType":"GetAclRequest","responseType":"GetAclResponse"},"SetAcl":{"requestType":"SetAclRequest","responseType":"SetResponse"},"History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"PurgeHistory":{"requestType":"PurgeHistoryRequest","responseType":"PurgeHistoryResponse"},"Quotas":{"requestType":"QuotasRequest","responseType":"QuotasResponse"},"SetQuota":{"requestType":"SetQuotaRequest","responseType":"SetQuotaResponse"},"Transact":{"requestType":"TransactRequest","responseType":"TransactResponse"},"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","responseStream":true}}}',
+    NodeKind: '{"values":{"NODE_KIND_PERSISTENT":0,"NODE_KIND_EPHEMERAL":1,"NODE_KIND_CONTAINER":2,"NODE_KIND_TTL":3}}',
+    Consistency: '{"values":{"CONSISTENCY_LINEARIZABLE":0,"CONSISTENCY_SESSION":1}}',
+    Stat: '{"fields":{"createRevision":{"type":"uint64","id":1},"modifyRevision":{"type":"uint64","id":2},"childrenRevision":{"type":"uint64","id":3},"createTime":{"type":"uint64","id":4},"modifyTime":{"type":"uint64","id":5},"version":{"type":"uint32","id":6},"createCount":{"type":"uint64","id":7},"aclVersion":{"type":"uint32","id":8},"owner":{"type":"uint64","id":9},"dataLength":{"type":"uint32","id":10},"childCount":{"type":"uint32","id":11},"kind":{"type":"NodeKind","id":12},"ttlMs":{"type":"uint64","id":13},"ordinal":{"type":"uint32","id":14},"sequence":{"type":"uint64","id":15},"incarnation":{"type":"uint64","id":16}}}',
+    Node: '{"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"stat":{"type":"Stat","id":3},"nullData":{"type":"bool","id":4}}}',
+    AclEntry: '{"fields":{"scheme":{"type":"string","id":1},"id":{"type":"string","id":2},"permissions":{"type":"uint32","id":3}}}',
+    CreateRequest: '{"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"kind":{"type":"NodeKind","id":3},"sequential":{"type":"bool","id":4},"ttlMs":{"type":"uint64","id":5},"acl":{"rule":"repeated","type":"AclEntry","id":6},"nullData":{"type":"bool","id":7}}}',
+    CreateResponse: '{"fields":{"path":{"type":"string","id":1},"stat":{"type":"Stat","id":2},"revision":{"type":"uint64","id":3}}}',
+    SetRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"version":{"type":"uint32","id":3},"nullData":{"type":"bool","id":4}}}',
+    SetResponse: '{"fields":{"stat":{"type":"Stat","id":1},"revision":{"type":"uint64","id":2},"drainWaitMs":{"type":"uint32","id":3}}}',
+    DeleteRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"version":{"type":"uint32","id":2},"recursive":{"type":"bool","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5}}}',
+    DeleteResponse: '{"fields":{"revision":{"type":"uint64","id":1},"nodes":{"type":"uint32","id":2}}}',
+    GetAclRequest: '{"fields":{"path":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3}}}',
+    GetAclResponse: '{"fields":{"acl":{"rule":"repeated","type":"AclEntry","id":1},"stat":{"type":"Stat","id":2},"revision":{"type":"uint64","id":3}}}',
+    SetAclRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"acl":{"rule":"repeated","type":"AclEntry","id":2},"version":{"type":"uint32","id":3}}}',
+    HistoryRequest: '{"fields":{"path":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3}}}',
+    NodeVersion: '{"fields":{"revision":{"type":"uint64","id":1},"time":{"type":"uint64","id":2},"version":{"type":"uint32","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5},"data":{"type":"bytes","id":6},"acl":{"rule":"repeated","type":"AclEntry","id":7},"end":{"type":"Replacement","id":8}}}',
+    Replacement: '{"fields":{"revision":{"type":"uint64","id":1},"time":{"type":"uint64","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4},"deleted":{"type":"bool","id":5}}}',
+    HistoryResponse: '{"fields":{"values":{"rule":"repeated","type":"NodeVersion","id":1},"revision":{"type":"uint64","id":2}}}',
+    PurgeHistoryRequest: '{"fields":{"path":{"type":"string","id":1},"value":{"type":"uint64","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4}}}',
+    PurgeHistoryResponse: '{"fields":{"revision":{"type":"uint64","id":1},"values":{"type":"uint32","id":2}}}',
+    QuotasRequest: '{"fields":{"consistency":{"type":"Consistency","id":1},"minRevision":{"type":"uint64","id":2}}}',
+    Quota: '{"fields":{"path":{"type":"string","id":1},"maxNodes":{"type":"uint64","id":2},"maxBytes":{"type":"uint64","id":3},"nodes":{"type":"uint64","id":4},"bytes":{"type":"uint64","id":5}}}',
+    QuotasResponse: '{"fields":{"quotas":{"rule":"repeated","type":"Quota","id":1},"revision":{"type":"uint64","id":2}}}',
+    SetQuotaRequest: '{"fields":{"path":{"type":"string","id":1},"maxNodes":{"type":"uint64","id":2},"maxBytes":{"type":"uint64","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5}}}',
+    SetQuotaResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    GetRequest: '{"fields":{"path":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"withProtocolData":{"type":"bool","id":40}}}',
+    GetResponse: '{"fields":{"node":{"type":"Node","id":1},"revision":{"type":"uint64","id":2},"protocolData":{"type":"ProtocolData","id":40}}}',
+    ProtocolData: '{"fields":{"protocol":{"type":"string","id":1},"json":{"type":"string","id":2}}}',
+    ListRequest: '{"fields":{"path":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5},"withData":{"type":"bool","id":6},"recursive":{"type":"bool","id":7}}}',
+    ListResponse: '{"fields":{"nodes":{"rule":"repeated","type":"Node","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
+    Guard: '{"oneofs":{"existsSet":{"oneof":["exists"]},"versionSet":{"oneof":["version"]},"createRevisionSet":{"oneof":["createRevision"]},"modifyRevisionSet":{"oneof":["modifyRevision"]},"ownerSet":{"oneof":["owner"]},"dataSet":{"oneof":["data"]},"childrenRevisionSet":{"oneof":["childrenRevision"]}},"fields":{"path":{"type":"string","id":1},"exists":{"type":"bool","id":2},"version":{"type":"uint32","id":3},"createRevision":{"type":"uint64","id":4},"modifyRevision":{"type":"uint64","id":5},"owner":{"type":"uint64","id":6},"data":{"type":"bytes","id":7},"childrenRevision":{"type":"uint64","id":8}}}',
+    AdvanceCountersRequest: '{"fields":{"path":{"type":"string","id":1},"version":{"type":"uint32","id":2},"createCount":{"type":"uint64","id":3}}}',
+    Operation: '{"oneofs":{"operation":{"oneof":["create","set","delete","advanceCounters"]}},"fields":{"create":{"type":"CreateRequest","id":1},"set":{"type":"SetRequest","id":2},"delete":{"type":"DeleteRequest","id":3},"advanceCounters":{"type":"AdvanceCountersRequest","id":4}}}',
+    TransactRequest: '{"fields":{"guards":{"rule":"repeated","type":"Guard","id":1},"operations":{"rule":"repeated","type":"Operation","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4}}}',
+    TransactResponse: '{"fields":{"results":{"rule":"repeated","type":"OperationResult","id":1},"revision":{"type":"uint64","id":2}}}',
+    OperationResult: '{"oneofs":{"result":{"oneof":["create","set","delete"]}},"fields":{"create":{"type":"CreateResponse","id":1},"set":{"type":"SetResponse","id":2},"delete":{"type":"DeleteResponse","id":3}}}',
+    WatchScope: '{"values":{"WATCH_SCOPE_NODE":0,"WATCH_SCOPE_CHILDREN":1,"WATCH_SCOPE_SUBTREE":2}}',
+    WatchRequest: '{"oneofs":{"start":{"oneof":["snapshot","afterRevision"]}},"fields":{"path":{"type":"string","id":1},"scope":{"type":"WatchScope","id":2},"snapshot":{"type":"bool","id":3},"afterRevision":{"type":"uint64","id":4}}}',
+    EventType: '{"values":{"EVENT_TYPE_CREATED":0,"EVENT_TYPE_CHANGED":1,"EVENT_TYPE_DELETED":2,"EVENT_TYPE_OVERRIDDEN":3,"EVENT_TYPE_HEALTH_CHANGED":4}}',
+    Event: '{"fields":{"type":{"type":"EventType","id":1},"node":{"type":"Node","id":2},"cause":{"type":"string","id":3},"override":{"type":"Override","id":4},"health":{"type":"InstanceHealth","id":5}}}',
+    Override: '{"fields":{"action":{"type":"string","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3},"until":{"type":"uint64","id":4},"revision":{"type":"uint64","id":5}}}',
+    HealthCheck: '{"fields":{"id":{"type":"string","id":1},"kind":{"type":"string","id":2},"status":{"type":"string","id":3},"output":{"type":"string","id":4},"since":{"type":"uint64","id":5},"timedOut":{"type":"bool","id":6}}}',
+    Maintenance: '{"fields":{"scope":{"type":"string","id":1},"reason":{"type":"string","id":2}}}',
+    InstanceHealth: '{"fields":{"checks":{"rule":"repeated","type":"HealthCheck","id":1},"maintenance":{"rule":"repeated","type":"Maintenance","id":2},"revision":{"type":"uint64","id":3}}}',
+    WatchResponse: '{"oneofs":{"kind":{"oneof":["snapshot","events","bookmark","stale","live"]}},"fields":{"snapshot":{"type":"Snapshot","id":1},"events":{"type":"Events","id":2},"bookmark":{"type":"uint64","id":3},"stale":{"type":"Stale","id":4},"live":{"type":"uint64","id":5},"clusterEpoch":{"type":"string","id":15}}}',
+    Snapshot: '{"fields":{"nodes":{"rule":"repeated","type":"SnapshotNode","id":1},"revision":{"type":"uint64","id":2},"complete":{"type":"bool","id":3},"resync":{"type":"bool","id":4},"restarted":{"type":"bool","id":5},"epochChanged":{"type":"bool","id":6}}}',
+    SnapshotNode: '{"fields":{"node":{"type":"Node","id":1},"override":{"type":"Override","id":2},"health":{"type":"InstanceHealth","id":3}}}',
+    Events: '{"fields":{"revision":{"type":"uint64","id":1},"events":{"rule":"repeated","type":"Event","id":2},"more":{"type":"bool","id":3}}}',
+    Stale: '{"fields":{"ageMs":{"type":"uint64","id":1}}}',
+    Cluster: '{"methods":{"Status":{"requestType":"StatusRequest","responseType":"StatusResponse"},"Members":{"requestType":"MembersRequest","responseType":"MembersResponse"},"Audit":{"requestType":"AuditRequest","responseType":"AuditResponse"},"Events":{"requestType":"EventsRequest","responseType":"EventsResponse"},"Callers":{"requestType":"CallersRequest","responseType":"CallersResponse"},"Calls":{"requestType":"CallsRequest","responseType":"CallsResponse"},"Diagnose":{"requestType":"DiagnoseRequest","responseType":"DiagnoseResponse"},"ForwardToMember":{"requestType":"ForwardToMemberRequest","responseType":"ForwardToMemberResponse"},"SlowRequests":{"requestType":"SlowRequestsRequest","responseType":"SlowRequestsResponse"},"LargestNodes":{"requestType":"LargestNodesRequest","responseType":"LargestNodesResponse"},"ChangeMember":{"requestType":"ChangeMemberRequest","responseType":"ChangeMemberResponse"},"Backup":{"requestType":"BackupRequest","responseType":"BackupResponse","responseStream":true},"Namespaces":{"requestType":"NamespacesRequest","responseType":"NamespacesResponse"},"CreateNamespace":{"requestType":"CreateNamespaceRequest","responseType":"CreateNamespaceResponse"},"RemoveNamespace":{"requestType":"RemoveNamespaceRequest","responseType":"RemoveNamespaceResponse"}}}',
+    NamespacesRequest: '{"fields":{}}',
+    Namespace: '{"fields":{"name":{"type":"string","id":1},"nodes":{"type":"uint32","id":2},"sessions":{"type":"uint32","id":3},"maxNodes":{"type":"uint64","id":4},"maxBytes":{"type":"uint64","id":5}}}',
+    NamespacesResponse: '{"fields":{"namespaces":{"rule":"repeated","type":"Namespace","id":1},"revision":{"type":"uint64","id":2}}}',
+    CreateNamespaceRequest: '{"fields":{"name":{"type":"string","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3}}}',
+    CreateNamespaceResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    RemoveNamespaceRequest: '{"fields":{"name":{"type":"string","id":1},"recursive":{"type":"bool","id":2},"actor":{"type":"string","id":3},"reason":{"type":"string","id":4}}}',
+    RemoveNamespaceResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',
+    StatusRequest: '{"fields":{}}',
+    StatusResponse: '{"fields":{"clusterId":{"type":"string","id":1},"memberId":{"type":"string","id":2},"name":{"type":"string","id":3},"version":{"type":"string","id":4},"leader":{"type":"string","id":5},"hasQuorum":{"type":"bool","id":6},"term":{"type":"uint64","id":7},"commitIndex":{"type":"uint64","id":8},"appliedIndex":{"type":"uint64","id":9},"sessions":{"type":"uint32","id":10},"watches":{"type":"uint32","id":11},"nodes":{"type":"uint32","id":12},"services":{"type":"uint32","id":13},"uptimeMs":{"type":"uint64","id":14},"confirmationAgeMs":{"type":"uint64","id":15},"connections":{"type":"uint32","id":16},"compactRevision":{"type":"uint64","id":17},"checkpointIndex":{"type":"uint64","id":18},"diskFreeBytes":{"type":"uint64","id":19},"disk":{"type":"string","id":20},"corrupt":{"type":"bool","id":21},"generation":{"type":"uint32","id":22},"clusterVersion":{"type":"uint32","id":23},"maxSupportedVersion":{"type":"uint32","id":24},"targetVoters":{"type":"uint32","id":25},"certificateExpiresAt":{"type":"uint64","id":26},"autoUpgrade":{"type":"bool","id":27},"time":{"type":"uint64","id":28},"requests":{"type":"uint64","id":29},"longestRequestMs":{"type":"double","id":30},"cpuMs":{"type":"uint64","id":31},"clients":{"type":"uint32","id":32},"accessMode":{"type":"string","id":33},"expiringTokens":{"rule":"repeated","type":"ExpiringToken","id":34},"expiringTokenCount":{"type":"uint32","id":35}}}',
+    ExpiringToken: '{"fields":{"name":{"type":"string","id":1},"expiresAt":{"type":"uint64","id":2}}}',
+    MembersRequest: '{"fields":{}}',
+    MemberInfo: '{"fields":{"id":{"type":"string","id":1},"name":{"type":"string","id":2},"address":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"httpAddress":{"type":"string","id":5},"role":{"type":"string","id":6},"term":{"type":"uint64","id":7},"commitIndex":{"type":"uint64","id":8},"appliedIndex":{"type":"uint64","id":9},"pid":{"type":"uint32","id":10},"version":{"type":"string","id":11},"disk":{"type":"string","id":12},"maxSupportedVersion":{"type":"uint32","id":13},"configuredAddress":{"type":"string","id":14},"voter":{"type":"bool","id":15},"peerAuth":{"type":"string","id":16}}}',
+    MembersResponse: '{"fields":{"members":{"rule":"repeated","type":"MemberInfo","id":1}}}',
+    AuditRequest: '{"fields":{"consistency":{"type":"Consistency","id":1},"minRevision":{"type":"uint64","id":2},"limit":{"type":"uint32","id":3},"before":{"type":"uint64","id":4},"values":{"type":"bool","id":5}}}',
+    AuditEntry: '{"fields":{"revision":{"type":"uint64","id":1},"time":{"type":"uint64","id":2},"action":{"type":"string","id":3},"subject":{"type":"string","id":4},"actor":{"type":"string","id":5},"reason":{"type":"string","id":6}}}',
+    AuditResponse: '{"fields":{"entries":{"rule":"repeated","type":"AuditEntry","id":1},"revision":{"type":"uint64","id":2},"nextBefore":{"type":"uint64","id":3}}}',
+    EventsRequest: '{"fields":{"since":{"type":"uint64","id":1},"instance":{"type":"string","id":2}}}',
+    CommonAttribute: '{"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2},"count":{"type":"uint32","id":3}}}',
+    BulkChangeEvent: '{"fields":{"kind":{"type":"string","id":1},"until":{"type":"uint64","id":2},"revision":{"type":"uint64","id":3},"count":{"type":"uint32","id":4},"names":{"rule":"repeated","type":"string","id":5},"sample":{"type":"uint32","id":6},"commonAttributes":{"rule":"repeated","type":"CommonAttribute","id":7},"partial":{"type":"bool","id":8}}}',
+    HealthChangeEvent: '{"fields":{"firstTime":{"type":"uint64","id":1},"revision":{"type":"uint64","id":2},"count":{"type":"uint32","id":3},"service":{"type":"string","id":4},"id":{"type":"string","id":5},"check":{"type":"string","id":6},"status":{"type":"string","id":7},"output":{"type":"string","id":8}}}',
+    LeaderEvent: '{"fields":{"term":{"type":"uint64","id":1},"leader":{"type":"string","id":2},"leaderlessMs":{"type":"uint64","id":3}}}',
+    LogEvent: '{"fields":{"level":{"type":"string","id":1},"event":{"type":"string","id":2},"text":{"type":"string","id":3}}}',
+    ClusterEvent: '{"oneofs":{"kind":{"oneof":["bulkChange","leader","log","health"]}},"fields":{"time":{"type":"uint64","id":1},"bulkChange":{"type":"BulkChangeEvent","id":2},"leader":{"type":"LeaderEvent","id":3},"log":{"type":"LogEvent","id":4},"health":{"type":"HealthChangeEvent","id":5}}}',
+    EventsResponse: '{"fields":{"member":{"type":"string","id":1},"since":{"type":"uint64","id":2},"events":{"rule":"repeated","type":"ClusterEvent","id":3}}}',
+    CallersRequest: '{"fields":{"service":{"type":"string","id":1},"limit":{"type":"uint32","id":2}}}',
+    Caller: '{"fields":{"identities":{"rule":"repeated","type":"string","id":1},"session":{"type":"uint64","id":2},"label":{"type":"string","id":3},"state":{"type":"string","id":4},"behindMs":{"type":"uint64","id":5},"services":{"rule":"repeated","type":"string","id":6},"watches":{"type":"uint32","id":7}}}',
+    CallersResponse: '{"fields":{"member":{"type":"string","id":1},"callers":{"rule":"repeated","type":"Caller","id":2},"current":{"type":"uint32","id":3},"behind":{"type":"uint32","id":4},"stale":{"type":"uint32","id":5}}}',
+    DiagnoseRequest: '{"fields":{}}',
+    DiagnoseResponse: '{"oneofs":{"openFilesKnown":{"oneof":["openFiles"]},"openFilesMaxKnown":{"oneof":["openFilesMax"]},"swappedBytesKnown":{"oneof":["swappedBytes"]},"diskFreeBytesKnown":{"oneof":["diskFreeBytes"]},"diskBytesKnown":{"oneof":["diskBytes"]}},"fields":{"runtime":{"type":"string","id":1},"system":{"type":"string","id":2},"openFiles":{"type":"uint32","id":3},"openFilesMax":{"type":"uint32","id":4},"connectionsMax":{"type":"uint32","id":5},"residentBytes":{"type":"uint64","id":6},"memoryBytes":{"type":"uint64","id":7},"heapBytes":{"type":"uint64","id":8},"heapBytesMax":{"type":"uint64","id":9},"swappedBytes":{"type":"uint64","id":10},"loadAverage":{"type":"double","id":11},"processors":{"type":"uint32","id":12},"eventLoopLagMs":{"type":"double","id":13},"diskFreeBytes":{"type":"uint64","id":14},"diskBytes":{"type":"uint64","id":15},"writesMs":{"rule":"repeated","type":"double","id":16},"writeError":{"type":"string","id":17},"peerProbes":{"rule":"repeated","type":"PeerProbe","id":18},"certificateError":{"type":"string","id":19}}}',
+    PeerProbe: '{"fields":{"member":{"type":"string","id":1},"port":{"type":"string","id":2},"address":{"type":"string","id":3},"ms":{"type":"double","id":4},"error":{"type":"string","id":5}}}',
+    ForwardToMemberRequest: '{"fields":{"member":{"type":"string","id":1},"method":{"type":"string","id":2},"request":{"type":"bytes","id":3}}}',
+    ForwardToMemberResponse: '{"oneofs":{"result":{"oneof":["response","error"]}},"fields":{"response":{"type":"bytes","id":1},"error":{"type":"ErrorDetail","id":2}}}',
+    SlowRequestsRequest: '{"fields":{"since":{"type":"uint64","id":1}}}',
+    SlowRequest: '{"fields":{"time":{"type":"uint64","id":1},"method":{"type":"string","id":2},"code":{"type":"string","id":3},"ms":{"type":"double","id":4},"subject":{"type":"string","id":5},"from":{"type":"string","id":6}}}',
+    SlowRequestsResponse: '{"fields":{"member":{"type":"string","id":1},"requests":{"rule":"repeated","type":"SlowRequest","id":2}}}',
+    LargestNodesRequest: '{"fields":{"count":{"type":"uint32","id":1}}}',
+    LargeNode: '{"fields":{"path":{"type":"string","id":1},"bytes":{"type":"uint32","id":2},"children":{"type":"uint32","id":3}}}',
+    LargestNodesResponse: '{"fields":{"byBytes":{"rule":"repeated","type":"LargeNode","id":1},"byChildren":{"rule":"repeated","type":"LargeNode","id":2}}}',
+    BackupRequest: '{"fields":{}}',
+    BackupResponse: '{"fields":{"block":{"type":"bytes","id":1}}}',
+    ChangeMemberRequest: '{"fields":{"action":{"type":"string","id":1},"name":{"type":"string","id":2},"dryRun":{"type":"bool","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5},"voters":{"type":"uint32","id":6},"auto":{"type":"bool","id":7}}}',
+    ChangeMemberResponse: '{"fields":{"text":{"type":"string","id":1},"revision":{"type":"uint64","id":2}}}',
+    FailureOutcome: '{"values":{"FAILURE_OUTCOME_NOT_APPLIED":0,"FAILURE_OUTCOME_UNKNOWN":1}}',
+    ErrorDetail: '{"fields":{"code":{"type":"string","id":1},"retryable":{"type":"bool","id":2},"outcome":{"type":"FailureOutcome","id":3},"message":{"type":"string","id":4},"retryAfterMs":{"type":"uint32","id":5},"position":{"type":"sint32","id":6},"reason":{"type":"string","id":7}}}',
+    Sessions: '{"methods":{"List":{"requestType":"ListSessionsRequest","responseType":"ListSessionsResponse"},"Get":{"requestType":"GetSessionRequest","responseType":"GetSessionResponse"},"Revoke":{"requestType":"RevokeSessionRequest","responseType":"RevokeSessionResponse"},"Stream":{"requestType":"StreamRequest","requestStream":true,"responseType":"StreamResponse","responseStream":true}}}',
+    OpenSessionRequest: '{"fields":{"secret":{"type":"bytes","id":1},"timeoutMs":{"type":"uint32","id":2},"graceMs":{"type":"uint32","id":3},"label":{"type":"string","id":4}}}',
+    OpenSessionResponse: '{"fields":{"session":{"type":"uint64","id":1},"timeoutMs":{"type":"uint32","id":2},"graceMs":{"type":"uint32","id":3},"epoch":{"type":"uint32","id":4},"lastSeq":{"type":"uint64","id":5}}}',
+    CloseSessionRequest: '{"fields":{}}',
+    SessionInfo: '{"fields":{"session":{"type":"uint64","id":1},"timeoutMs":{"type":"uint32","id":2},"graceMs":{"type":"uint32","id":3},"epoch":{"type":"uint32","id":4},"detached":{"type":"bool","id":5},"lastSeq":{"type":"uint64","id":6},"lastRevision":{"type":"uint64","id":7},"nodes":{"type":"uint32","id":8},"label":{"type":"string","id":9},"openedAt":{"type":"uint64","id":10},"member":{"type":"string","id":11}}}',
+    ListSessionsRequest: '{"fields":{"consistency":{"type":"Consistency","id":1},"minRevision":{"type":"uint64","id":2},"limit":{"type":"uint32","id":3},"after":{"type":"uint64","id":4}}}',
+    ListSessionsResponse: '{"fields":{"sessions":{"rule":"repeated","type":"SessionInfo","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"uint64","id":3}}}',
+    GetSessionRequest: '{"fields":{"session":{"type":"uint64","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5}}}',
+    GetSessionResponse: '{"fields":{"session":{"type":"SessionInfo","id":1},"paths":{"rule":"repeated","type":"string","id":2},"revision":{"type":"uint64","id":3},"nextAfter":{"type":"string","id":4}}}',
+    RevokeSessionRequest: '{"fields":{"session":{"type":"uint64","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3}}}',
+    RevokeSessionResponse: '{"fields":{"revision":{"type":"uint64","id":1},"nodes":{"type":"uint32","id":2}}}',
+    AttachRequest: '{"fields":{"session":{"type":"uint64","id":1},"secret":{"type":"bytes","id":2}}}',
+    StreamRequest: '{"fields":{"operations":{"rule":"repeated","type":"StreamOperation","id":1},"ackedSeq":{"type":"uint64","id":2},"touch":{"type":"uint64","id":3},"calls":{"type":"CallReport","id":4},"bookmarkOnTouch":{"type":"bool","id":5}}}',
+    StreamOperation: '{"oneofs":{"operation":{"oneof":["open","attach","close","create","set","delete","transact","get","list","register","updateInstance","deregister","services","instances","watch","unwatch","skip","getAcl","setAcl","history","reportCheck"]}},"fields":{"id":{"type":"uint64","id":1},"seq":{"type":"uint64","id":2},"timeoutMs":{"type":"uint32","id":3},"open":{"type":"OpenSessionRequest","id":10},"attach":{"type":"AttachRequest","id":11},"close":{"type":"CloseSessionRequest","id":12},"create":{"type":"CreateRequest","id":13},"set":{"type":"SetRequest","id":14},"delete":{"type":"DeleteRequest","id":15},"transact":{"type":"TransactRequest","id":16},"get":{"type":"GetRequest","id":17},"list":{"type":"ListRequest","id":18},"register":{"type":"RegisterRequest","id":19},"updateInstance":{"type":"UpdateInstanceRequest","id":20},"deregister":{"type":"DeregisterRequest","id":21},"services":{"type":"ServicesRequest","id":22},"instances":{"type":"InstancesRequest","id":23},"watch":{"type":"WatchRequest","id":24},"unwatch":{"type":"uint64","id":25},"skip":{"type":"bool","id":26},"getAcl":{"type":"GetAclRequest","id":27},"setAcl":{"type":"SetAclRequest","id":28},"history":{"type":"HistoryRequest","id":29},"reportCheck":{"type":"ReportCheckRequest","id":30},"watchFilter":{"type":"InstanceFilter","id":4}}}',
+    StreamResponse: '{"fields":{"items":{"rule":"repeated","type":"StreamItem","id":1},"clusterEpoch":{"type":"string","id":15}}}',
+    StreamItem: '{"oneofs":{"item":{"oneof":["response","watch","touched","bookmark","stale","live","ended","progress","members"]}},"fields":{"response":{"type":"OperationResponse","id":1},"watch":{"type":"StreamWatchResponse","id":2},"touched":{"type":"uint64","id":3},"bookmark":{"type":"uint64","id":4},"stale":{"type":"Stale","id":5},"live":{"type":"uint64","id":6},"ended":{"type":"SessionEnded","id":7},"progress":{"type":"bool","id":8},"members":{"type":"MemberAddresses","id":9}}}',
+    MemberAddresses: '{"fields":{"addresses":{"rule":"repeated","type":"string","id":1}}}',
+    SessionEnded: '{"fields":{"cause":{"type":"string","id":1}}}',
+    StreamWatchResponse: '{"fields":{"id":{"type":"uint64","id":1},"response":{"type":"WatchResponse","id":2}}}',
+    OperationResponse: '{"oneofs":{"result":{"oneof":["error","open","create","set","delete","transact","get","list","register","services","instances","getAcl","history","done"]}},"fields":{"id":{"type":"uint64","id":1},"error":{"type":"ErrorDetail","id":10},"open":{"type":"OpenSessionResponse","id":11},"create":{"type":"CreateResponse","id":13},"set":{"type":"SetResponse","id":14},"delete":{"type":"DeleteResponse","id":15},"transact":{"type":"TransactResponse","id":16},"get":{"type":"GetResponse","id":17},"list":{"type":"ListResponse","id":18},"register":{"type":"RegisterResponse","id":19},"services":{"type":"ServicesResponse","id":22},"instances":{"type":"InstancesResponse","id":23},"getAcl":{"type":"GetAclResponse","id":27},"history":{"type":"HistoryResponse","id":29},"done":{"type":"uint64","id":26}}}',
+  },
 };

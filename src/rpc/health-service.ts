@@ -6,9 +6,9 @@
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
 import { assert } from '../lib/assert.js';
-import { loadRoot } from './protobuf-schema.js';
+import { ProtoPackage } from './proto-package.js';
 
-const HEALTH_PROTO_FILE = 'grpc/health/v1/health.proto';
+const HEALTH_PACKAGE = 'grpc.health.v1';
 const HEALTH_SERVICE_NAME = 'grpc.health.v1.Health';
 
 let cachedDefinition: ServiceDefinition | undefined;
@@ -20,10 +20,10 @@ export function healthService(): ServiceDefinition {
 }
 
 function loadHealthService(): ServiceDefinition {
-  const definition = fromJSON(loadRoot([HEALTH_PROTO_FILE]).toJSON(), {
+  const definition = fromJSON(new ProtoPackage(HEALTH_PACKAGE).loadAll().toJSON(), {
     enums: String,
     defaults: true,
   })[HEALTH_SERVICE_NAME];
-  assert(definition !== undefined, `${HEALTH_PROTO_FILE} has no ${HEALTH_SERVICE_NAME}`);
+  assert(definition !== undefined, `${HEALTH_PACKAGE} has no ${HEALTH_SERVICE_NAME}`);
   return definition as ServiceDefinition;
 }

@@ -6,11 +6,11 @@
  */
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
-import { PROTOS } from '../gen/protos.js';
-import { assert } from '../lib/assert.js';
 import type { Codec, Method, Outgoing } from './message-types.js';
+import { ProtoPackage } from './proto-package.js';
 
 export interface Schema {
+  /** All declarations. Unlike the functions below, it loads the whole package. */
   readonly root: protobuf.Root;
   /** Returns the codec for a fully qualified message name, such as rollcall.v1.Stat. */
   codec<Message>(name: string): Codec<Message>;
@@ -21,44 +21,26 @@ export interface Schema {
   service<Service>(name: string): Service;
 }
 
-/**
- * Loads a schema from .proto files, named as in an import statement. The sources are embedded in
- * the code, so that an application can be bundled into a single file.
- */
-export function loadSchema(files: readonly string[]): Schema {
-  const root = loadRoot(files);
+/** Returns the schema of a protobuf package, such as rollcall.v1. */
+export function loadSchema(packageName: string): Schema {
+  const declarations = new ProtoPackage(packageName);
   const codecs = new Map<string, Codec<unknown>>();
   const codec = (name: string): Codec<unknown> => {
     let cachedCodec = codecs.get(name);
     if (cachedCodec === undefined) {
-      cachedCodec = createCodec(root.lookupType(name));
+      cachedCodec = createCodec(() => declarations.loadType(name));
       codecs.set(name, cachedCodec);
     }
     return cachedCodec;
   };
   return {
-    root,
+    get root() {
+      return declarations.loadAll();
+    },
     codec: codec as Schema['codec'],
-    service: <Service>(name: string) => createService(root.lookupService(name), codec) as Service,
+    service: <Service>(name: string) =>
+      createService(packageName, declarations.parseService(name), codec) as Service,
   };
-}
-
-/** Returns the embedded source of a .proto file, with comments stripped. */
-function readProto(name: string): string {
-  const source = PROTOS[name];
-  assert(source !== undefined, `unknown .proto file ${name}`);
-  return source;
-}
-
-export function loadRoot(files: readonly string[]): protobuf.Root {
-  const root = new protobuf.Root();
-  // Iterating a Set also visits entries added during the loop, so imports are loaded transitively.
-  const names = new Set(files);
-  for (const name of names) {
-    const { imports = [] } = protobuf.parse(readProto(name), root, { keepCase: false });
-    for (const importedFile of imports) names.add(importedFile);
-  }
-  return root;
 }
 
 export function listMessageTypes(namespace: protobuf.NamespaceBase): protobuf.Type[] {
@@ -88,8 +70,9 @@ function toPlainValue(value: unknown): unknown {
   return value instanceof protobuf.Message ? toPlainMessage(value) : value;
 }
 
-/** The lazily built validators that a codec needs in addition to its resolved type. */
+/** The resolved type and the validators of a codec, which are built on first use. */
 interface CodecState {
+  readonly type: protobuf.Type;
   readonly layout: MessageLayout;
   readonly validate: OutgoingValidator;
 }
@@ -101,7 +84,7 @@ function resolveType(type: protobuf.Type): void {
   if (resolvedTypes.has(type)) return;
   resolvedTypes.add(type);
   type.resolveAll();
-  type.setup = compileEncoderAndDecoder;
+  compileOnFirstUse(type);
   adjustDefaults(type);
   for (const { resolvedType } of type.fieldsArray)
     if (resolvedType instanceof protobuf.Type) resolveType(resolvedType);
@@ -110,17 +93,20 @@ function resolveType(type: protobuf.Type): void {
 type CodegenFactory = (scope: object) => never;
 
 /**
- * Replacement for protobufjs's `Type.setup` that compiles only a type's encoder and decoder. The
- * original also compiles three conversion and validation functions that are rarely needed here,
- * which made a new process's first registration 5% slower.
+ * Compiles a type's encoder and decoder separately, each on its first call. A process often needs
+ * only one of them, whereas protobufjs compiles both, along with three conversion functions.
  */
-function compileEncoderAndDecoder(this: protobuf.Type): protobuf.Type {
-  const types = this.fieldsArray.map((field) => field.resolve().resolvedType);
+function compileOnFirstUse(type: protobuf.Type): void {
+  const types = type.fieldsArray.map((field) => field.resolve().resolvedType);
   const { encoder, decoder, util, Reader, Writer } = protobuf;
-  this.encode = (encoder(this) as CodegenFactory)({ Writer, types, util });
-  this.decode = (decoder(this) as CodegenFactory)({ Reader, types, util });
-  this.toObject = (...args) => protobuf.Type.prototype.setup.call(this).toObject(...args);
-  return this;
+  type.encode = (...args) => {
+    type.encode = (encoder(type) as CodegenFactory)({ Writer, types, util });
+    return type.encode(...args);
+  };
+  type.decode = (...args) => {
+    type.decode = (decoder(type) as CodegenFactory)({ Reader, types, util });
+    return type.decode(...args);
+  };
 }
 
 /**
@@ -137,26 +123,24 @@ function adjustDefaults(type: protobuf.Type): void {
   }
 }
 
-function createCodec(type: protobuf.Type): Codec<unknown> {
+function createCodec(loadType: () => protobuf.Type): Codec<unknown> {
   let state: CodecState | undefined;
   const initialize = (): CodecState => {
+    const type = loadType();
     resolveType(type);
-    state = { layout: getMessageLayout(type), validate: getOutgoingValidator(type) };
+    state = { type, layout: getMessageLayout(type), validate: getOutgoingValidator(type) };
     return state;
   };
   return {
     encode(message: Buffer | Outgoing<unknown>): Buffer {
       if (Buffer.isBuffer(message)) return message;
-      if (state === undefined) initialize();
+      const { type } = state ?? initialize();
       return type.encode(message as protobuf.Message, new Utf8SafeWriter()).finish() as Buffer;
     },
     validate: (message: Outgoing<unknown>) => (state ?? initialize()).validate(message),
     decode(bytes: Uint8Array): unknown {
-      new WireFormatValidator(bytes).validateMessage(
-        (state ?? initialize()).layout,
-        bytes.length,
-        0,
-      );
+      const { type, layout } = state ?? initialize();
+      new WireFormatValidator(bytes).validateMessage(layout, bytes.length, 0);
       return type.decode(new NumberReader(asBuffer(bytes)));
     },
   };
@@ -169,18 +153,22 @@ function asBuffer(bytes: Uint8Array): Buffer {
 
 type CodecByName = (name: string) => Codec<unknown>;
 
-function createService(service: protobuf.Service, codec: CodecByName): object {
+function createService(packageName: string, service: protobuf.Service, codec: CodecByName): object {
   const methods: Record<string, Method<unknown, unknown>> = {};
-  for (const method of service.methodsArray) methods[method.name] = createMethod(method, codec);
+  for (const method of service.methodsArray)
+    methods[method.name] = createMethod(packageName, method, codec);
   return methods;
 }
 
-function createMethod(method: protobuf.Method, codec: CodecByName): Method<unknown, unknown> {
-  method.resolve();
-  const request = codec(method.resolvedRequestType!.fullName.slice(1));
-  const response = codec(method.resolvedResponseType!.fullName.slice(1));
+function createMethod(
+  packageName: string,
+  method: protobuf.Method,
+  codec: CodecByName,
+): Method<unknown, unknown> {
+  const request = codec(`${packageName}.${method.requestType}`);
+  const response = codec(`${packageName}.${method.responseType}`);
   return {
-    path: `/${method.parent!.fullName.slice(1)}/${method.name}`,
+    path: `/${packageName}.${method.parent!.name}/${method.name}`,
     originalName: method.name.charAt(0).toLowerCase() + method.name.slice(1),
     requestStream: method.requestStream === true,
     responseStream: method.responseStream === true,

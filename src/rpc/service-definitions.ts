@@ -1,20 +1,15 @@
 /**
  * Service definitions and codecs of the public rollcall.v1 API, shared by client and server. They
- * are loaded from the .proto files on first use, so that CLI commands that make no calls do not pay
- * for them.
+ * are built on first use, so that a process pays only for the messages that it exchanges.
  */
 import type { Messages, Services } from '../gen/index.js';
 import type { Codec } from './message-types.js';
 import { loadSchema, type Schema } from './protobuf-schema.js';
 
-const PROTO_FILES = ['tree', 'sessions', 'catalog', 'cluster', 'calls', 'access', 'errors'].map(
-  (name) => `rollcall/v1/${name}.proto`,
-);
-
 let cachedSchema: Schema | undefined;
 
 export function schema(): Schema {
-  cachedSchema ??= loadSchema(PROTO_FILES);
+  cachedSchema ??= loadSchema('rollcall.v1');
   return cachedSchema;
 }
 

@@ -15,8 +15,6 @@ import { toCallStatus } from './error-status.js';
 import { MalformedRequest, withSafeDecoders } from './recovery-interceptor.js';
 import type { ServerCall } from './wire/server-call.js';
 
-const REFLECTION_FILE = 'grpc/reflection/v1/reflection.proto';
-
 export interface ReflectionRequest {
   readonly host: string;
   readonly fileByFilename: string | undefined;
@@ -44,7 +42,7 @@ type Reflection = {
  */
 export function reflectionServices(): readonly Reflection[] {
   const name = 'grpc.reflection.v1.ServerReflection';
-  const v1Service = withSafeDecoders(loadSchema([REFLECTION_FILE]).service<Reflection>(name));
+  const v1Service = withSafeDecoders(loadSchema('grpc.reflection.v1').service<Reflection>(name));
   const path = '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo';
   return [v1Service, { ServerReflectionInfo: { ...v1Service.ServerReflectionInfo, path } }];
 }

@@ -127,9 +127,8 @@ type PeerMethods = {
   readonly Forward: MethodDefinition<ForwardRequestMessage, ForwardResponseMessage>;
 };
 
-export const PEER_SERVICE = loadSchema(['rollcall/peer/v1/peer.proto']).service<PeerMethods>(
-  'rollcall.peer.v1.Peer',
-);
+export const PEER_SERVICE =
+  loadSchema('rollcall.peer.v1').service<PeerMethods>('rollcall.peer.v1.Peer');
 
 /** Maximum gRPC message size: a full frame or chunk of rows, plus headroom for the envelope. */
 const MESSAGE_BYTES_MAX = PEER_FRAME_BYTES_MAX + 64 * 1024;

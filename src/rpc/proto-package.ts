@@ -1,0 +1,64 @@
+/**
+ * The declarations of one protobuf package. They are embedded in the code, so that an application
+ * can be bundled into a single file, and loaded on demand, because loading all of them took a tenth
+ * of the time of a CLI command. A package may not refer to the types of another one.
+ */
+import protobuf from 'protobufjs';
+import { PROTOS } from '../gen/protos.js';
+import { assert } from '../lib/assert.js';
+
+export class ProtoPackage {
+  readonly #name: string;
+  /** The JSON of each top-level message, enum and service, by its name. */
+  readonly #declarations: Readonly<Record<string, string>>;
+  readonly #root = new protobuf.Root();
+  readonly #namespace: protobuf.Namespace;
+  readonly #loaded = new Set<string>();
+
+  constructor(name: string) {
+    const declarations = PROTOS[name];
+    assert(declarations !== undefined, `unknown protobuf package ${name}`);
+    this.#name = name;
+    this.#declarations = declarations;
+    this.#namespace = this.#root.define(name);
+  }
+
+  loadAll(): protobuf.Root {
+    for (const name of Object.keys(this.#declarations)) this.#load(name);
+    return this.#root;
+  }
+
+  /** Loads a message type, given by its full name, and all types that it refers to. */
+  loadType(fullName: string): protobuf.Type {
+    this.#load(this.#toLocalName(fullName));
+    return this.#root.lookupType(fullName);
+  }
+
+  /** Returns a service, given by its full name, without loading the types of its methods. */
+  parseService(fullName: string): protobuf.Service {
+    const name = this.#toLocalName(fullName);
+    const json = this.#declarations[name];
+    assert(json !== undefined, `unknown protobuf service ${fullName}`);
+    return protobuf.Service.fromJSON(name, JSON.parse(json));
+  }
+
+  #toLocalName(fullName: string): string {
+    return fullName.slice(this.#name.length + 1);
+  }
+
+  /** Loads the top-level declaration that a type name starts with. Scalar types have none. */
+  #load(typeName: string): void {
+    const name = typeName.split('.', 1)[0]!;
+    const json = this.#declarations[name];
+    if (json === undefined || this.#loaded.has(name)) return;
+    this.#loaded.add(name);
+    this.#namespace.addJSON({ [name]: JSON.parse(json) });
+    this.#loadReferences(this.#namespace.get(name));
+  }
+
+  #loadReferences(declaration: protobuf.ReflectionObject | null): void {
+    if (!(declaration instanceof protobuf.Type)) return;
+    for (const { type } of declaration.fieldsArray) this.#load(type);
+    for (const nested of declaration.nestedArray) this.#loadReferences(nested);
+  }
+}
