@@ -2,12 +2,14 @@
  * Bundles the compiled CLI into dist/command and the library entry points into dist/library,
  * reducing hundreds of modules to a few files. Resolving and loading separate modules took a
  * quarter of a member's startup time, and their import and export names made up a tenth of the
- * package. Dependencies stay external, so that they can be updated independently.
+ * package. Dependencies stay external, so that they can be updated independently, except those that
+ * the CLI loads for every command.
  */
-import { chmodSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
 import { rolldown } from 'rolldown';
 import { minifySync } from 'rolldown/utils';
+import { CLI_PATCHES, createPatcher } from './module-patches.mjs';
 import { root } from './staleness.mjs';
 
 const CLI_OUT_DIR = join(root, 'dist', 'command');
@@ -18,25 +20,32 @@ const LIBRARY_OUT_DIR = join(root, 'dist', 'library');
  * same directory.
  */
 const CLI_ENTRY_POINTS = {
-  main: 'cli/main.js',
+  cli: 'cli/main.js',
   thread: 'cli/commands/bench/thread.js',
   'web-server': 'cli/demo/web-server.js',
 };
 
 /**
- * A single chunk for about thirty core modules. Nearly every command needs most of them, and none
- * imports an external package.
+ * Packages that are bundled into the CLI, with their dependencies: commander and the gRPC stack.
+ * Loading their 120 files took a quarter of the time of a command.
  */
-const CORE_CHUNK = {
-  name: 'core',
-  test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen(?![\\/]descriptors)|catalog)[\\/]/,
-};
+const BUNDLED_PACKAGES =
+  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase)(\/|$)/;
+
+/** Matches the pure modules, which import no package and which a member needs nearly all of. */
+const CORE_MODULE_PATTERN =
+  /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen(?![\\/]descriptors)|catalog)[\\/]/;
 
 /**
  * Minification options that reduce load time and download size. Function names are kept, so that
  * stack traces stay readable.
  */
-const MINIFY_OPTIONS = { compress: true, mangle: { keepNames: true }, codegen: true };
+const MINIFY_OPTIONS = {
+  compress: true,
+  mangle: { keepNames: true },
+  // V8 stores and decodes ASCII source at one byte per character.
+  codegen: { removeWhitespace: true, asciiOnly: true },
+};
 
 /**
  * Matches server modules. The library includes them only for the test cluster, where users do not
@@ -77,23 +86,86 @@ const minifyServerChunksPlugin = {
 
 const isPackage = (name) => !name.startsWith('.') && !isAbsolute(name);
 
+function isExternalToCli(name, importer = '') {
+  // grpc-js requires proto-loader only for its admin services, which Rollcall does not use.
+  if (name === '@grpc/proto-loader' && importer.includes('grpc-js')) return true;
+  return isPackage(name) && !BUNDLED_PACKAGES.test(name);
+}
+
+/**
+ * Returns a plugin and the chunk groups that it fills from the import graph. Help loads `startup` and
+ * `model`, a client command also `sdk`, and a member also `core`. Other modules get small chunks.
+ */
+function createCliChunks() {
+  let [startup, commands, sdk] = [];
+  function buildEnd() {
+    const withImports = (ids) => {
+      const modules = new Set(ids);
+      for (const id of modules)
+        for (const imported of this.getModuleInfo(id)?.importedIds ?? []) modules.add(imported);
+      return modules;
+    };
+    const program = this.getModuleInfo(join(root, 'dist', 'cli', 'program.js'));
+    startup = withImports(this.getModuleInfo(join(root, 'dist', CLI_ENTRY_POINTS.cli)).importedIds);
+    commands = withImports(program.dynamicallyImportedIds);
+    sdk = withImports([join(root, 'dist', 'client', 'index.js')]);
+  }
+  const groups = [
+    { name: 'startup', test: (id) => startup.has(id) || (commands.has(id) && sdk.has(id)) },
+    { name: 'sdk', test: (id) => sdk.has(id) },
+    { name: 'model', test: (id) => CORE_MODULE_PATTERN.test(id) && commands.has(id) },
+    { name: 'core', test: CORE_MODULE_PATTERN },
+  ];
+  return { plugin: { name: 'cli-chunks', buildEnd }, groups };
+}
+
+/** Bundles the CLI as CommonJS, the only format for which Node.js 20 can use cached code. */
 export async function bundleCommand() {
   const input = Object.fromEntries(
     Object.entries(CLI_ENTRY_POINTS).map(([name, file]) => [name, join(root, 'dist', file)]),
   );
-  const bundle = await rolldown({ input, platform: 'node', external: isPackage });
+  const patcher = createPatcher(CLI_PATCHES);
+  const { plugin, groups } = createCliChunks();
   rmSync(CLI_OUT_DIR, { recursive: true, force: true });
-  await bundle.write({
+  const chunks = await writeCliBundle({ input, plugins: [patcher.plugin, plugin] }, { groups });
+  patcher.assertAllApplied();
+  await writeCliBundle({ input: join(root, 'dist', 'cli', 'launcher', 'main.js') }, false);
+  chmodSync(join(CLI_OUT_DIR, 'main.js'), 0o755);
+  writeFileSync(join(CLI_OUT_DIR, 'package.json'), '{ "type": "commonjs" }\n');
+  writeFileSync(join(CLI_OUT_DIR, 'licenses.txt'), collectLicenses(chunks));
+}
+
+async function writeCliBundle(options, codeSplitting) {
+  const bundle = await rolldown({ ...options, platform: 'node', external: isExternalToCli });
+  const { output } = await bundle.write({
     dir: CLI_OUT_DIR,
+    format: 'cjs',
+    strict: true,
+    // Code that runs from the cache cannot use `import()`.
+    dynamicImportInCjs: false,
     entryFileNames: '[name].js',
     // Keep the chunks next to the entry points, because they locate the programs that they spawn
     // relative to their own path.
     chunkFileNames: '[name].js',
-    codeSplitting: { groups: [CORE_CHUNK] },
+    codeSplitting,
     minify: MINIFY_OPTIONS,
   });
   await bundle.close();
-  chmodSync(join(CLI_OUT_DIR, 'main.js'), 0o755);
+  return output;
+}
+
+/** Returns the licenses of the packages in the chunks, which must ship with their code. */
+function collectLicenses(chunks) {
+  const packageDirs = chunks
+    .flatMap(({ moduleIds }) => moduleIds)
+    .flatMap((id) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(id.replaceAll('\\', '/'))?.[0] ?? []);
+  const namesByText = new Map();
+  for (const dir of [...new Set(packageDirs)].sort()) {
+    const file = readdirSync(dir).find((name) => /^licen[cs]e/i.test(name));
+    const text = readFileSync(join(dir, file), 'utf8').trim();
+    namesByText.set(text, [...(namesByText.get(text) ?? []), dir.split('node_modules/').at(-1)]);
+  }
+  return [...namesByText].map(([text, names]) => `${names.join(', ')}\n\n${text}\n`).join('\n');
 }
 
 /**

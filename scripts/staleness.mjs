@@ -44,6 +44,7 @@ export function computeSourcesFingerprint() {
     'tsconfig.json',
     'tsconfig.library.json',
     'scripts/bundle.mjs',
+    'scripts/module-patches.mjs',
     'scripts/ui.mjs',
   ];
   for (const file of [...configFiles, ...listFiles('src')]) {

@@ -8,14 +8,13 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import protobuf from 'protobufjs';
 import { rolldown } from 'rolldown';
+import { CLI_PATCHES, createPatcher, replaceOrThrow } from '../module-patches.mjs';
 import { listFiles, root } from '../staleness.mjs';
 
 const CLI_DIR = join(root, 'dist', 'cli');
 const MODULES = join(root, 'node_modules');
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
-const HEALTH_PROTO = join(MODULES, 'grpc-health-check', 'proto', 'health', 'v1', 'health.proto');
 
 const PROGRAM = 'main.cjs';
 const CODE_CACHE_ASSET = 'compiled';
@@ -115,9 +114,7 @@ const LOAD_LEVEL = `
  * path.
  */
 const MODULE_PATCHES = {
-  '/dist/cli/main.js': wrapInAsyncFunction,
-  '/dist/cli/demo/web-server.js': wrapInAsyncFunction,
-  '/dist/cli/commands/bench/thread.js': wrapInAsyncFunction,
+  ...CLI_PATCHES,
   '/dist/cli/commands/bench/worker-pool.js': (code) =>
     `import { getAsset } from 'node:sea';\n${replaceOrThrow(
       code,
@@ -129,50 +126,17 @@ const MODULE_PATCHES = {
   '/dist/protocols/http/routes/openapi.js': (code) =>
     replaceOrThrow(code, 'node:fs/promises', 'own:files'),
   '/classic-level/binding.js': () => LOAD_LEVEL,
-  '/grpc-health-check/build/src/health.js': (code) =>
-    replaceOrThrow(
-      code,
-      "loadSync)('health/v1/health.proto'",
-      `fromJSON)(${JSON.stringify(protobuf.loadSync(HEALTH_PROTO).toJSON())}`,
-    ),
 };
-
-/**
- * Wraps the code after the imports in an async function, because a CommonJS script cannot use
- * top-level await.
- */
-function wrapInAsyncFunction(code) {
-  const [, imports, rest] = /^(?:#!.*\n)?((?:import [^;]*;\s*)*)([\s\S]*)$/.exec(code);
-  return `${imports}\n(async () => {\n${rest}\n})();`;
-}
-
-function replaceOrThrow(code, from, to) {
-  if (!code.includes(from))
-    throw new Error(`single executable: the text to patch was not found: ${from}`);
-  return code.replace(from, () => to);
-}
 
 const createSeaPlugin = (names) => ({
   name: 'in-one-file',
   resolveId: (id) => (id === ENTRY ? id : id === 'own:files' ? FILES : undefined),
   load: (id) =>
     id === ENTRY ? entrySource : id === FILES ? generateFilesModule(names) : undefined,
-  transform: (code, id) => {
-    const pathSuffix = Object.keys(MODULE_PATCHES).find((candidate) => id.endsWith(candidate));
-    if (pathSuffix === undefined) return undefined;
-    appliedPatches.add(pathSuffix);
-    return { code: MODULE_PATCHES[pathSuffix](code) };
-  },
 });
 
-/**
- * Keys of `MODULE_PATCHES` that matched a module. A key that never matches means that the file has
- * moved.
- */
-const appliedPatches = new Set();
-
-async function bundle(input, file, names) {
-  const build = await rolldown({ input, platform: 'node', plugins: [createSeaPlugin(names)] });
+async function bundle(input, file, plugins) {
+  const build = await rolldown({ input, platform: 'node', plugins });
   await build.write({ file, format: 'cjs', codeSplitting: false, minify: true });
   await build.close();
 }
@@ -237,13 +201,11 @@ export async function buildSingleExecutable(outDir, version, node = process.exec
   try {
     const names = [...listFiles('dist/ui'), ...listFiles('proto/rollcall/v1')];
     const program = join(workDir, PROGRAM);
-    await bundle(ENTRY, program, names);
-    await bundle(join(CLI_DIR, 'commands', 'bench', THREAD), join(workDir, THREAD), names);
-    const unappliedPatches = Object.keys(MODULE_PATCHES).filter(
-      (pathSuffix) => !appliedPatches.has(pathSuffix),
-    );
-    if (unappliedPatches.length > 0)
-      throw new Error(`single executable: no module matches ${unappliedPatches.join(' or ')}`);
+    const patcher = createPatcher(MODULE_PATCHES);
+    const plugins = [createSeaPlugin(names), patcher.plugin];
+    await bundle(ENTRY, program, plugins);
+    await bundle(join(CLI_DIR, 'commands', 'bench', THREAD), join(workDir, THREAD), plugins);
+    patcher.assertAllApplied();
     const architecture = run(node, '--print', 'process.arch').trim();
     const prebuilds = join(MODULES, 'classic-level', 'prebuilds', `linux-${architecture}`);
     const file = architecture === 'arm64' ? 'classic-level.armv8.node' : 'classic-level.node';

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
 import { VERSION } from '../gen/version.js';
-import { useContext } from './cluster-contexts.js';
+import { addContext, useContext } from './cluster-contexts.js';
 import { Command } from './command-helpers.js';
 import {
   ALL_FLAG,
@@ -66,7 +66,7 @@ const COMMAND_GROUPS: Readonly<
     sessions: async () => (await import('./commands/sessions.js')).addSessions,
     namespace: async () => (await import('./commands/namespace.js')).addNamespace,
     access: async () => (await import('./commands/access.js')).addAccess,
-    context: async () => (await import('./cluster-contexts.js')).addContext,
+    context: async () => addContext,
     tree: async () => (await import('./commands/tree/tree.js')).addTree,
     mirror: async () => (await import('./commands/mirror/command.js')).addMirror,
     backup: async () => (await import('./commands/backup.js')).addBackup,

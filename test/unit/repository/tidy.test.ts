@@ -34,6 +34,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CODE_FILE_PATTERN = /\.(tsx?|mjs|js)$/;
 const ENTRY_POINTS = [
   'src/cli/main.ts',
+  'src/cli/launcher/main.ts',
   'src/client/index.ts',
   'src/testing/index.ts',
   'src/integrations/servers/index.ts',

@@ -17,11 +17,11 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
 const TIMEOUT_MS = 30_000;
 /**
- * Size limit that catches files packed by mistake, such as source maps. The package is about 1.2
- * MB: 0.6 for the CLI, 0.4 for the library, half of which is the server in `rollcall/testing`, and
- * 0.2 for declarations, the web UI and the .proto files.
+ * Size limit that catches files packed by mistake, such as source maps. The package is about 1.35
+ * MB: 0.75 for the CLI, 0.4 for the library, half of which is the server in `rollcall/testing`,
+ * and 0.2 for declarations, the web UI and the .proto files.
  */
-const PACKED_BYTES_MAX = 1_300_000;
+const PACKED_BYTES_MAX = 1_450_000;
 
 interface PackageJson {
   readonly version: string;
@@ -96,7 +96,7 @@ describe('the packed package', () => {
 
   test('the package contains no tests, sources or source maps and stays under the size limit', () => {
     const allowed =
-      /^(dist\/.*\.(js|d\.ts)|dist\/ui\/(index\.html|licenses\.txt|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/library\/)?package\.json)$/;
+      /^(dist\/.*\.(js|d\.ts)|dist\/(ui|command)\/licenses\.txt|dist\/ui\/(index\.html|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/(library|command)\/)?package\.json)$/;
     expect(paths().filter((path) => !allowed.test(path))).toEqual([]);
     expect(paths().filter((path) => /\.test\./.test(path))).toEqual([]);
     expect(packed.size).toBeLessThan(PACKED_BYTES_MAX);

@@ -1,0 +1,15 @@
+#!/usr/bin/env node
+/**
+ * Entry point of the packaged CLI. It runs the bundled CommonJS chunks in its own directory with a
+ * V8 code cache, which Node.js 20 does not offer. The single executable embeds its cache instead.
+ */
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { ChunkLoader } from './chunk-loader.js';
+import { CodeCache } from './code-cache.js';
+
+const chunkDir = dirname(fileURLToPath(import.meta.url));
+const loader = new ChunkLoader(chunkDir, CodeCache.open(chunkDir, process.env));
+// Only a command that succeeded has compiled all the functions that it usually needs.
+process.once('exit', (code) => code === 0 && loader.updateCache());
+loader.require('./cli.js');
