@@ -40,6 +40,8 @@ export interface Service {
    */
   readonly clusterVersion: number;
   status(): ServiceStatus;
+  /** Returns how current this member is. Unlike `status`, it is cheap enough for every request. */
+  leaderContact(): LeaderContact;
   /** Returns every configured member with its last reported status. */
   members(): readonly MemberView[];
   /**
@@ -485,6 +487,14 @@ export type Delivery =
 export interface MemberAddresses {
   readonly type: 'members';
   readonly addresses: readonly string[];
+}
+
+export interface LeaderContact {
+  readonly hasQuorum: boolean;
+  /** Undefined if this member knows no leader. */
+  readonly leader: 'self' | 'other' | undefined;
+  /** Time since a leader with a quorum last confirmed this member, or else since it started. */
+  readonly ageMs: number;
 }
 
 export interface ServiceStatus extends TreeStats {

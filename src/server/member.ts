@@ -30,6 +30,7 @@ import {
 import type {
   Attachment,
   AttachOptions,
+  LeaderContact,
   MemberView,
   RoutingQuery,
   Service,
@@ -192,6 +193,16 @@ export class Member implements Service, TransportHandler {
       stateBytes: this.checkpointStats.bytes,
       logBytes: this.logStats.bytes,
       diskFreeBytes: this.diskUsage?.freeBytes,
+    };
+  }
+
+  leaderContact(): LeaderContact {
+    const { raft, hasQuorum, confirmationAgeMs } = this.core;
+    const leader = raft.leader === this.#self ? 'self' : 'other';
+    return {
+      hasQuorum,
+      leader: raft.leader === undefined ? undefined : leader,
+      ageMs: Math.min(confirmationAgeMs, this.#deps.clock.nowMs() - this.#startedAtMs),
     };
   }
 

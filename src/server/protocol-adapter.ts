@@ -168,6 +168,7 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
       return service.clusterVersion;
     },
     status: () => ({ ...service.status(), ...HIDDEN_COUNTS }),
+    leaderContact: () => service.leaderContact(),
     members: () => service.members(),
     callers: (request) => service.callers(request),
     calls: (request, { identities }) => service.calls(request, { identities, namespace }),

@@ -85,14 +85,14 @@ function createListHandler<State extends { readonly lastChangeRevision: number }
   return withConsistency(async (request, deps) => {
     const query = parse(request);
     const state = await read(request, deps);
-    const headers = { ...JSON_TYPE, 'x-consul-index': String(state.lastChangeRevision) };
+    const headers = { 'x-consul-index': String(state.lastChangeRevision), ...JSON_TYPE };
     return { headers, body: await encode(state, query, deps.time) };
   });
 }
 
 function createInstancesHandler(endpoint: Endpoint, selectors: FieldType): Handler {
   return createListHandler(
-    ({ query }) => ({ ...parseInstanceSelection(query, selectors), endpoint }),
+    ({ query }) => ({ endpoint, ...parseInstanceSelection(query, selectors) }),
     readService,
     serviceBody,
   );

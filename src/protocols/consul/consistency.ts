@@ -30,10 +30,9 @@ export interface LeaderContact {
 }
 
 export function getLeaderContact(service: Service): LeaderContact {
-  const { hasQuorum, leader, self, confirmationAgeMs, uptimeMs } = service.status();
+  const { hasQuorum, leader, ageMs } = service.leaderContact();
   const isKnown = hasQuorum && leader !== undefined;
-  if (isKnown && leader === self.name) return { isKnown, ageMs: 0 };
-  return { isKnown, ageMs: Math.round(Math.min(confirmationAgeMs, uptimeMs)) };
+  return { isKnown, ageMs: isKnown && leader === 'self' ? 0 : Math.round(ageMs) };
 }
 
 export function toLeaderHeaders({ isKnown, ageMs }: LeaderContact): Record<string, string> {
@@ -52,7 +51,7 @@ export function withConsistency(handle: CompatRoute['handle']): CompatRoute['han
     // The leader may have been lost while a blocking query waited.
     if (isConsistent && request.query.has('index')) await confirmLeader(deps);
     const leaderHeaders = toLeaderHeaders(getLeaderContact(deps.service));
-    return { ...response, headers: { ...response.headers, ...leaderHeaders } };
+    return { ...response, headers: Object.assign(leaderHeaders, response.headers) };
   };
 }
 

@@ -148,7 +148,7 @@ type ServiceQuery = InstanceSelection & { readonly endpoint: Endpoint };
 /** Returns the body for /v1/health/service/NAME or /v1/catalog/service/NAME. */
 export function serviceBody(service: Service, query: ServiceQuery, time: Clock): Promise<Buffer> {
   const variant = [query.endpoint, query.passingOnly, query.tags];
-  return getBody(service.instances, { ...query, variant }, time, serializeService(service, query));
+  return getBody(service.instances, { variant, ...query }, time, serializeService(service, query));
 }
 
 /**

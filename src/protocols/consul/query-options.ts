@@ -50,6 +50,7 @@ export function parseWaitOptions(query: URLSearchParams, random: number): WaitOp
   if (!Number.isSafeInteger(blockingIndex) || blockingIndex < 0)
     throw invalidArgument('Invalid index');
   const waitText = query.get('wait') ?? '';
+  if (blockingIndex === 0 && waitText === '') return undefined;
   // Match Go's duration parser, which Consul uses: a number without a unit is invalid, except 0.
   const waitMs =
     /^\d+$/.test(waitText) && waitText !== '0' ? undefined : parseDuration(waitText || '0');
@@ -95,5 +96,6 @@ export function parseInstanceSelection(
   const passingOnly = parseBoolean(passingText || 'true');
   if (passingOnly === undefined)
     throw invalidArgument(`Invalid value for ?passing: "${passingText}": use true or false`);
-  return { ...parseSelection(query, selectors), tags: [...new Set(tags)].sort(), passingOnly };
+  const { filter, nodeMeta } = parseSelection(query, selectors);
+  return { filter, nodeMeta, tags: [...new Set(tags)].sort(), passingOnly };
 }

@@ -4,7 +4,13 @@
  * and responses. The `CompatApi` supplies the routes and their content.
  */
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -69,6 +75,8 @@ const TIMEOUTS = {
   keepAliveTimeout: HTTP_COMPAT_IDLE_MS_MAX,
 };
 const CLOSE_POLL_MS = 20;
+/** Captures the query of a request target, with its question mark. */
+const QUERY_PATTERN = /^[^?#]*(\?[^#]*)/;
 
 export async function startCompatServer(
   context: ProtocolContext,
@@ -235,7 +243,7 @@ class CompatDispatcher {
   async #buildRequest(c: Context<CompatEnv>, onWait: () => void): Promise<CompatRequest> {
     const { incoming } = c.env;
     const { headers } = incoming;
-    const query = new URL(c.req.url).searchParams;
+    const query = new URLSearchParams(QUERY_PATTERN.exec(incoming.url!)?.[1]);
     rejectBrowserWrites(incoming);
     const { identities, address } = await this.#identify(incoming, query);
     const hostError = this.#hostCheck.validate(incoming, identities);
@@ -319,11 +327,10 @@ class CompatDispatcher {
     // Spread the responses to blocking queries over several event-loop iterations, because all
     // queries that share a body resume at once when it has been encoded.
     else if (hasWaited) await this.#responseScheduler.wait(length);
-    outgoing.writeHead(status, {
-      ...headers,
-      ...(shouldCompress && { 'content-encoding': 'gzip' }),
-      ...(status === 204 ? {} : { 'content-length': length }),
-    });
+    const allHeaders: OutgoingHttpHeaders = Object.assign({}, headers);
+    if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
+    if (status !== 204) allHeaders['content-length'] = length;
+    outgoing.writeHead(status, allHeaders);
     outgoing.end(bytes);
     return RESPONSE_ALREADY_SENT;
   }

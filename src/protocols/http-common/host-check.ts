@@ -49,7 +49,7 @@ export class HostCheck {
   }
 
   #isAllowed(name: string): boolean {
-    if (isLoopback(name) || isIP(name) !== 0) return true;
+    if (isIP(name) !== 0 || isLoopback(name)) return true;
     const { service, allowedHosts = [] } = this.#deps;
     const matchesRequestHost = (host: string) => parseHostName(host) === name;
     if (allowedHosts.some(matchesRequestHost)) return true;

@@ -45,6 +45,7 @@ export function createFakeMemberContext(
     clusterVersion: 1,
     access: ALLOW_ALL_AUTHORIZER,
     status: () => ({ self: { name: 'r1' }, ...status }) as ServiceStatus,
+    leaderContact: () => ({ hasQuorum: status.hasQuorum === true, leader: undefined, ageMs: 0 }),
     members: () => [],
     callers: () => {
       throw new Error('the fake member cannot list subscribers');

@@ -127,9 +127,9 @@ function withoutStates(filter: InstanceFilter | undefined): InstanceFilter | und
  * the header says how stale it may be.
  */
 function getAgeHeader(service: Service): { readonly age?: string } {
-  const { hasQuorum, confirmationAgeMs, uptimeMs } = service.status();
+  const { hasQuorum, ageMs } = service.leaderContact();
   if (hasQuorum) return {};
-  return { age: String(Math.ceil(Math.min(confirmationAgeMs, uptimeMs) / 1_000)) };
+  return { age: String(Math.ceil(ageMs / 1_000)) };
 }
 
 export async function registerInstance(
