@@ -24,6 +24,9 @@ one sequence, and each event as one document. Later versions may add fields, and
 
 **Durations** are written as \`500ms\`, \`10s\`, \`2m\` or \`1h30m\`. A number alone means seconds.
 
+**Code cache.** To start faster, the CLI of the npm package keeps its compiled code in \`$XDG_CACHE_HOME/rollcall/code\` (by default \`~/.cache/rollcall/code\`). You can
+delete it at any time. The CLI runs without it on Windows, if \`NODE_DISABLE_COMPILE_CACHE=1\` is set, or if the directory is not writable or another user could write to it.
+
 | Exit code | Meaning |
 |---|---|
 | 0 | success |
