@@ -338,10 +338,11 @@ function planMove(cluster: ClusterView): Plan | undefined {
     cluster.getAddress(id) ?? peerAddress;
   for (const member of members) {
     const address = currentAddress(member);
+    if (address === member.peerAddress) continue;
     const isTaken = members.some(
       (otherMember) => otherMember !== member && currentAddress(otherMember) === address,
     );
-    if (address === member.peerAddress || isTaken) continue;
+    if (isTaken) continue;
     const text = `${member.name} has moved to ${address}`;
     return planChange(cluster, withAddress(configuration, member, address), text, [
       'memberMove',
