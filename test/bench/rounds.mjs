@@ -73,7 +73,9 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
 
 /** Prints the leader's CPU profile for each case, limited to the measured interval. */
 function printProfiles(samples, { dir, prefix }, print) {
-  for (const { workload, case: label, span, costs } of samples) {
+  for (const [i, { workload, case: label, span, costs }] of samples.entries()) {
+    // Cases that share a measurement also share its profile.
+    if (span === samples[i - 1]?.span) continue;
     const leader = costs.find(({ isLeader }) => isLeader)?.name;
     const file = join(dir, `${prefix}-${leader}.cpuprofile`);
     if (leader === undefined || !existsSync(file)) continue;

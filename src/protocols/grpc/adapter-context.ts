@@ -21,6 +21,7 @@ import { EncodedInstanceCache } from './encoded-instance-cache.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
 import { SnapshotQueue } from './snapshot-queue.js';
 import { UnaryCallerPool } from './unary-calls.js';
+import { WriteBatcher } from './write-batcher.js';
 
 /** A long-running call, such as a stream, that does not finish by itself. */
 export interface LongCall {
@@ -42,6 +43,7 @@ export interface GrpcContext {
   readonly waiting: { total: number };
   readonly backups: { inProgress: number };
   readonly snapshots: SnapshotQueue;
+  readonly writeBatcher: WriteBatcher;
   readonly instances: EncodedInstanceCache;
   /**
    * Shared cache of service state, used for subscribers that receive instances with routing (such
@@ -78,6 +80,7 @@ export function createContext(
     waiting: { total: 0 },
     backups: { inProgress: 0 },
     snapshots: new SnapshotQueue(deps),
+    writeBatcher: new WriteBatcher(deps),
     instances: new EncodedInstanceCache(),
     catalogCache: new CatalogCache(baseContext),
     tokenAuthenticator: new TokenAuthenticator({

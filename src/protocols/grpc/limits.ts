@@ -27,6 +27,16 @@ export const SUBSCRIPTIONS_WAITING_MAX = 1_000_000;
  * event loop iteration.
  */
 export const SNAPSHOTS_AT_ONCE_MAX = 8;
+/**
+ * Minimum time between two writes of changes to a subscriber while writes are batched, which is
+ * also the most that batching delays a change.
+ */
+export const WRITE_BATCH_INTERVAL_MS = 100;
+/**
+ * Number of subscribers that must be sent changes within one interval before writes are batched.
+ * Writing to fewer takes about a millisecond per change, which is not worth a delay.
+ */
+export const WRITE_BATCH_SUBSCRIBERS_MIN = 50;
 /** Size of the cache of encoded instances for new subscribers (about 50,000 instances). */
 export const ENCODED_INSTANCE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 /**

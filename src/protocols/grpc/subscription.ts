@@ -92,6 +92,7 @@ function adjustViewRefCount(view: EffectiveView | undefined, step: 1 | -1): numb
 }
 
 class Subscription extends AttachedCall {
+  readonly #call: Call;
   readonly #feed: SubscriptionBuffer<Buffer>;
   readonly #watch: WatchStart;
   readonly #target: SubscriptionTarget | undefined;
@@ -122,6 +123,7 @@ class Subscription extends AttachedCall {
 
   constructor(context: GrpcContext, call: Call, { feed, watch, target }: SubscriptionOptions) {
     super(context, call);
+    this.#call = call;
     this.#feed = feed;
     this.#watch = watch;
     this.#target = target;
@@ -132,6 +134,8 @@ class Subscription extends AttachedCall {
   }
 
   deliver(batch: readonly Delivery[]): void {
+    if (batch.some(({ type }) => type === 'events'))
+      this.context.writeBatcher.beforeChanges(this.#call);
     for (const delivery of batch) {
       const rejection = getRejection(delivery);
       if (rejection !== undefined) return this.fail(rejection.error);
@@ -287,6 +291,7 @@ class Subscription extends AttachedCall {
   protected override close(reason: 'peerClosed' | 'local'): boolean {
     if (!super.close(reason)) return false;
     this.context.snapshots.release(this);
+    this.context.writeBatcher.remove(this.#call);
     this.#effective?.close();
     this.#updateBufferedTotal(0);
     return true;

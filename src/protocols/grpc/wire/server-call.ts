@@ -247,6 +247,15 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return this.#send(this.#route.method.responseSerialize(message as never), onWritten);
   }
 
+  /** Buffers the following messages until `uncork` is called or the call ends. */
+  cork(): void {
+    this.#stream.cork();
+  }
+
+  uncork(): void {
+    this.#stream.uncork();
+  }
+
   end(): void {
     this.#finish(OK);
   }
