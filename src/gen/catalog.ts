@@ -13,7 +13,9 @@ export type Catalog = {
   readonly Instances: Method<InstancesRequest, InstancesResponse>;
   /**
    * Streams a snapshot of a service's instances, followed by every join, change and leave. A slow
-   * client receives only the latest change of each instance (`coalesced`).
+   * client receives only the latest change of each instance (`coalesced`). While a member sends
+   * frequent changes to many subscribers, it batches its writes, which delays a change by at most
+   * 100 ms.
    *
    * Like Instances, this returns the effective instances. During a traffic split, a joining
    * instance gets a weight on the same scale as the weights already sent. Other weights are resent

@@ -2,8 +2,13 @@
  * Tests the server-streaming calls `Tree.Watch`, `Catalog.Subscribe` and `Catalog.RegisterStream`.
  */
 import { status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';
+import {
+  WRITE_BATCH_INTERVAL_MS,
+  WRITE_BATCH_SUBSCRIBERS_MIN,
+} from '../../../src/protocols/grpc/limits.js';
+import { ServerCall } from '../../../src/protocols/grpc/wire/server-call.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { eventually, Harness, type MessageQueue } from '../../support/protocols/grpc/harness.js';
 
@@ -92,6 +97,27 @@ describe('Catalog.Subscribe', () => {
     await harness.call(Catalog.Deregister, { service: 'c1', id: 's' });
     expect(await nextChanges(subscription)).toEqual([[LEAVE, 's', 'deregistered']]);
     subscription.cancel();
+  });
+
+  it('Subscribe batches frequent changes for many subscribers, and delivers each in order', async () => {
+    const cork = vi.spyOn(ServerCall.prototype, 'cork');
+    onTestFinished(() => cork.mockRestore());
+    const subscriptions = Array.from({ length: WRITE_BATCH_SUBSCRIBERS_MIN }, () =>
+      harness.openServerStream(Catalog.Subscribe, { service: 'batched' }),
+    );
+    await Promise.all(subscriptions.map(nextSnapshot));
+    const ids: string[] = [];
+    while (cork.mock.calls.length === 0 && ids.length < 100) {
+      const id = `i${ids.length}`;
+      ids.push(id);
+      await harness.call(Catalog.Register, { service: 'batched', id, port: 1, static: true });
+    }
+    expect(cork).toHaveBeenCalled();
+    await harness.time.advance(WRITE_BATCH_INTERVAL_MS);
+    for (const subscription of subscriptions) {
+      for (const id of ids) expect(await nextChanges(subscription)).toEqual([[JOIN, id, '']]);
+      subscription.cancel();
+    }
   });
 
   it('Subscribe resumes with exactly the changes that follow after_revision', async () => {
