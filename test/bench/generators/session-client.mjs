@@ -21,6 +21,7 @@ const TOUCH_RETRY_MS = SESSION_GRACE_MS_DEFAULT / 3;
 const SILENCE_MS_MAX = 2_000;
 const REQUEST_TIMEOUT_MS = 60_000;
 const RECONNECT_JITTER_MS = 200;
+const STANDBY_JITTER_MS = 10_000;
 const OPERATIONS_PER_FRAME = 500;
 
 const [REQUEST, RESPONSE] = [codec('StreamRequest'), codec('StreamResponse')];
@@ -112,12 +113,24 @@ export class SessionClient {
 
   /** Moves to another member: at once if the session was attached, and otherwise after a delay. */
   #failOver() {
-    const { length } = this.#endpoints;
-    const member = (this.member + 1 + Math.floor(Math.random() * (length - 1))) % length;
+    const member = this.#pickOtherMember();
+    if (this.isAttached) setTimeout(() => this.#dialStandby(), Math.random() * STANDBY_JITTER_MS);
     const delayMs = this.isAttached ? 0 : Math.random() * RECONNECT_JITTER_MS;
     this.#disconnect();
     if (this.#hasExpired()) return this.#markLost();
     this.#timer = setTimeout(() => this.#dial(member), delayMs);
+  }
+
+  #pickOtherMember() {
+    const { length } = this.#endpoints;
+    return (this.member + 1 + Math.floor(Math.random() * (length - 1))) % length;
+  }
+
+  /** Makes the connection and the Status call with which the SDK opens a standby after a failover. */
+  #dialStandby() {
+    const address = this.#endpoints[this.#pickOtherMember()];
+    const listener = { onMessage: () => {}, onClose: () => {} };
+    new GrpcStream(address, services.Cluster.Status.path, listener).sendLast(Buffer.alloc(0));
   }
 
   #disconnect() {

@@ -17,12 +17,7 @@ const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
 const PORTS_PER_MEMBER = 5;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
-/**
- * Matches the maximum event-loop lag. Node.js samples it every 10 ms and includes that interval in
- * the value.
- */
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
-const LAG_RESOLUTION_MS = 10;
 /** Startup timeout of a member, sized for a million nodes on a busy machine. */
 const START_MS_MAX = 120_000;
 
@@ -371,7 +366,7 @@ export async function takeLongestPauseMs({ http }) {
   const signal = AbortSignal.timeout(1_000);
   const response = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
   const seconds = LONGEST_LAG.exec((await response?.text()) ?? '')?.[1];
-  return seconds && Math.max(0, Number(seconds) * 1000 - LAG_RESOLUTION_MS);
+  return seconds && Number(seconds) * 1000;
 }
 
 function toSubscription(service) {
