@@ -132,8 +132,8 @@ export type SuspectMarker =
  * undefined if the data is not an instance, or would exceed the node size limit.
  */
 export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Array | undefined {
-  if (decodeHostPort(data) === undefined) return undefined;
-  const json = parseObject(data)!;
+  const json = parseObject(data);
+  if (json === undefined || readHostPort(json) === undefined) return undefined;
   // Set `enabled` to false, because Curator clients read only that field. Also store `state`
   // explicitly, because it could otherwise be derived from the changed `enabled`.
   const disabledFields = { state: parseState(json.state, json.enabled), enabled: false };
@@ -144,7 +144,7 @@ export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Ar
           ...disabledFields,
           ...('source' in marker ? { suspect: marker.source } : { ...marker, timedOut: true }),
         };
-  const markedData = UTF8_ENCODER.encode(JSON.stringify({ ...json, ...markerFields }));
+  const markedData = UTF8_ENCODER.encode(JSON.stringify(Object.assign(json, markerFields)));
   return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }
 
@@ -258,8 +258,12 @@ export function decodeHostPort(
   data: Uint8Array,
 ): Pick<InstanceSpec, 'address' | 'port'> | undefined {
   const json = parseObject(data);
-  const address = asString(json?.address) ?? '';
-  const port = parsePort(json?.port) ?? parsePort(json?.sslPort);
+  return json && readHostPort(json);
+}
+
+function readHostPort(json: JsonObject): Pick<InstanceSpec, 'address' | 'port'> | undefined {
+  const address = asString(json.address) ?? '';
+  const port = parsePort(json.port) ?? parsePort(json.sslPort);
   return address === '' || port === undefined ? undefined : { address, port };
 }
 
