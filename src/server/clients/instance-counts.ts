@@ -143,7 +143,7 @@ interface InstanceEntry {
   readonly createRevision: Revision;
 }
 
-const COUNTER_BY_STATE = {
+export const COUNTER_BY_STATE = {
   UP: 'up',
   STARTING: 'starting',
   DRAINING: 'draining',

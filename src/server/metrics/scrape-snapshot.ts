@@ -2,23 +2,23 @@
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getExpectedCount } from '../../codec/balancing-fields.js';
-import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
+import { SERVICES_ROOT } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
-import { getDisplayState, isHealthy } from '../../model/instance.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
-import { lastPathSegment, ROOT } from '../../model/path.js';
+import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { CallerCounts } from '../../model/subscribers.js';
 import type { NodePage } from '../../state/node-listing.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic } from '../../transport/transport.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
+import { COUNTER_BY_STATE, type InstanceCounts } from '../clients/instance-counts.js';
 import { countSubscribers } from '../clients/subscriber-status.js';
 import type { ConnectionLimiter, Traffic } from '../connection-limiter.js';
 import type { DepartureCount } from '../events/recent-events.js';
@@ -142,7 +142,11 @@ export function createSnapshotReader(
   peers: () => readonly PeerTraffic[] = () => [],
 ): () => Promise<ScrapeSnapshot> {
   return async () => {
-    const counts = await countInstances(() => member.core.tree, yieldToEventLoop);
+    const counts = await countInstances(
+      () => member.core.tree,
+      member.core.parts.clients.counts,
+      yieldToEventLoop,
+    );
     const health = await readHealth(() => member.core, yieldToEventLoop);
     const { core, connections } = member;
     const { tree, raft } = core;
@@ -233,90 +237,79 @@ const PAGE_OPTIONS = {
 type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'checks' | 'expectations'>;
 
 /**
- * Counts instances one page at a time, yielding to the event loop in between, so the result is not
- * an atomic snapshot. `tree` is a function because the state machine may be replaced meanwhile.
+ * Reads the instance counts of services. The first read of a service decodes all its instances, so
+ * it yields to the event loop in between, and the result is not an atomic snapshot. `tree` is a
+ * function because the state machine may be replaced meanwhile.
  */
 export async function countInstances(
   tree: () => Tree,
+  instanceCounts: Pick<InstanceCounts, 'getCounts'>,
   yieldToEventLoop: () => Promise<unknown>,
 ): Promise<ServiceCounts> {
   const instances: InstanceCount[] = [];
   const checks: CheckCount[] = [];
   const expectations: ServiceExpectation[] = [];
-  const pages = createChildPager(tree, yieldToEventLoop);
+  const statusesByService = await countChecks(tree(), yieldToEventLoop);
   let servicesSeen = 0;
-  for await (const services of pages(SERVICES_ROOT))
-    for (const { path, data } of services) {
-      const service = lastPathSegment(path);
-      const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
-      if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
-      const { states, statuses, up } = await countStates(pages(path));
-      for (const [state, count] of states) instances.push({ service, state, count });
-      for (const [status, count] of statuses) checks.push({ service, status, count });
-      if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up });
-    }
+  for await (const { path, data } of listServices(tree, yieldToEventLoop)) {
+    const service = lastPathSegment(path);
+    const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
+    if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
+    const counts = instanceCounts.getCounts(service);
+    for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
+      if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
+    for (const [status, count] of statusesByService.get(path) ?? [])
+      checks.push({ service, status, count });
+    if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up: counts.up });
+  }
   return { instances, checks, expectations };
 }
 
-/**
- * Returns the health of every service. It periodically yields to the event loop, because the first
- * health evaluation of a service decodes all its instances.
- */
 async function readHealth(
   core: () => Member['core'],
   yieldToEventLoop: () => Promise<unknown>,
 ): Promise<NamedHealth[]> {
   const results: NamedHealth[] = [];
-  let instancesSinceYield = 0;
-  for await (const services of createChildPager(() => core().tree, yieldToEventLoop)(SERVICES_ROOT))
-    for (const { path, stat } of services) {
-      const service = lastPathSegment(path);
-      const { health, reason } = core().parts.clients.healthOf(service);
-      results.push({ service, health, reason });
-      instancesSinceYield += stat.childCount;
-      if (instancesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
-      instancesSinceYield = 0;
-      await yieldToEventLoop();
-    }
+  for await (const { path } of listServices(() => core().tree, yieldToEventLoop)) {
+    const service = lastPathSegment(path);
+    const { health, reason } = core().parts.clients.healthOf(service);
+    results.push({ service, health, reason });
+  }
   return results;
 }
 
 /**
- * Creates a pager over a node's children that yields to the event loop after every
- * `INSTANCES_COUNTED_AT_ONCE_MAX` nodes.
+ * Lists the service nodes, and yields to the event loop after every `INSTANCES_COUNTED_AT_ONCE_MAX`
+ * services and instances.
  */
-function createChildPager(tree: () => Tree, yieldToEventLoop: () => Promise<unknown>) {
+async function* listServices(
+  tree: () => Tree,
+  yieldToEventLoop: () => Promise<unknown>,
+): AsyncGenerator<TreeNode> {
   let nodesSinceYield = 0;
-  return async function* (parent: string): AsyncGenerator<readonly TreeNode[]> {
-    for (let pageCursor: string | undefined = ''; pageCursor !== undefined; ) {
-      const page: NodePage | undefined = tree().children(parent, {
-        ...PAGE_OPTIONS,
-        after: pageCursor,
-      });
-      const nodes: readonly TreeNode[] = page?.nodes ?? [];
-      yield nodes;
-      pageCursor = page?.more === true ? lastPathSegment(nodes.at(-1)!.path) : undefined;
-      nodesSinceYield += nodes.length;
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page: NodePage | undefined = tree().children(SERVICES_ROOT, { ...PAGE_OPTIONS, after });
+    for (const service of page?.nodes ?? []) {
+      yield service;
+      nodesSinceYield += 1 + service.stat.childCount;
       if (nodesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
       nodesSinceYield = 0;
       await yieldToEventLoop();
     }
-  };
+    after = page?.more === true ? lastPathSegment(page.nodes.at(-1)!.path) : undefined;
+  }
 }
 
-async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
-  const states = new Map<string, number>();
-  const statuses = new Map<string, number>();
-  let up = 0;
-  for await (const nodes of pages)
-    for (const node of nodes) {
-      const instance = decodeInstance(node);
-      if (instance === undefined) continue;
-      const state = getDisplayState(instance);
-      states.set(state, (states.get(state) ?? 0) + 1);
-      for (const { status } of node.extension?.health.checks ?? [])
-        statuses.set(status, (statuses.get(status) ?? 0) + 1);
-      if (isHealthy(instance)) up++;
-    }
-  return { states, statuses, up };
+/** Counts the health checks, by service path and status. */
+async function countChecks(tree: Tree, yieldToEventLoop: () => Promise<unknown>) {
+  const statusesByService = new Map<string, Map<string, number>>();
+  let instanceCount = 0;
+  for (const [path, { checks }] of tree.instanceHealth()) {
+    const service = parentPath(path)!;
+    const statuses = statusesByService.get(service) ?? new Map<string, number>();
+    statusesByService.set(service, statuses);
+    for (const { status } of checks) statuses.set(status, (statuses.get(status) ?? 0) + 1);
+    if (++instanceCount % INSTANCES_COUNTED_AT_ONCE_MAX === 0) await yieldToEventLoop();
+  }
+  return statusesByService;
 }

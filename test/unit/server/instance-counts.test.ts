@@ -2,12 +2,13 @@
  * Checks that a metrics scrape of a large catalog counts every instance without blocking the
  * member's other work.
  */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/limits.js';
 import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
 import { bytes, Driver, register } from '../../support/state/driver.js';
 
-const OTHER_SERVICE_COUNT = 20;
+const OTHER_SERVICE_COUNT = 150;
 const LARGE_INSTANCE_COUNT = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
 
 test('instances are counted by service and state in chunks, with pauses in between', async () => {
@@ -19,10 +20,27 @@ test('instances are counted by service and state in chunks, with pauses in betwe
     driver.apply(register(`s${i}`, 'a', { isStatic: true }));
   let pauses = 0;
   const pause = async () => void pauses++;
-  const { instances } = await countInstances(() => driver.tree, pause);
+  const { instances } = await countInstances(() => driver.tree, new InstanceCounts(driver), pause);
   expect(instances).toHaveLength(1 + OTHER_SERVICE_COUNT);
   expect(instances).toContainEqual({ service: 'web', state: 'UP', count: LARGE_INSTANCE_COUNT });
   expect(pauses).toBeGreaterThanOrEqual(2);
+});
+
+test('a second scrape reads no instance, and reports the changes since the first', async () => {
+  const driver = new Driver();
+  const counts = new InstanceCounts(driver);
+  const scrape = () =>
+    countInstances(
+      () => driver.tree,
+      counts,
+      async () => {},
+    );
+  driver.apply(register('web', 'a', { isStatic: true }));
+  await scrape();
+  counts.onApplied(driver.apply(register('web', 'b', { isStatic: true })).events, driver.time);
+  const children = vi.spyOn(driver.tree, 'children');
+  expect((await scrape()).instances).toEqual([{ service: 'web', state: 'UP', count: 2 }]);
+  expect(children.mock.calls.map(([path]) => path)).toEqual(['/services']);
 });
 
 test('every service with an expected instance count is reported, even one with no instances', async () => {
@@ -39,6 +57,7 @@ test('every service with an expected instance count is reported, even one with n
   }
   const { expectations } = await countInstances(
     () => driver.tree,
+    new InstanceCounts(driver),
     async () => {},
   );
   expect(expectations).toEqual([
