@@ -167,6 +167,13 @@ export const FAST_TREE_OPERATIONS = {
  * MiB receive limit, so the item that crosses the threshold always fits.
  */
 const FRAME_BYTES = 512 * 1024;
+const NO_FRAMES: readonly Buffer[] = [];
+
+/**
+ * The writer that no stream is using. A stream borrows it only until it takes its frames, so that
+ * idle streams hold no buffer, which can be as large as the largest frame they ever sent.
+ */
+let idleFrameWriter: MessageWriter | undefined;
 
 /**
  * Batches stream items into StreamResponse frames in one buffer. An event is encoded once for all
@@ -174,12 +181,20 @@ const FRAME_BYTES = 512 * 1024;
  * exceed the receiver's size limit.
  */
 export class StreamFrames {
-  readonly #writer = new MessageWriter();
+  #borrowedWriter: MessageWriter | undefined;
   #frames: Buffer[] = [];
   /** Start offsets of the response being written and of its enclosing messages. */
   #itemOffset = 0;
   #responseOffset = 0;
   #resultOffset = 0;
+
+  get #writer(): MessageWriter {
+    if (this.#borrowedWriter === undefined) {
+      this.#borrowedWriter = idleFrameWriter ?? new MessageWriter();
+      idleFrameWriter = undefined;
+    }
+    return this.#borrowedWriter;
+  }
 
   add(item: Outgoing<wire.StreamItem>): void {
     this.#writer.lengthDelimited(tags.STREAM_RESPONSE_ITEMS, codec('StreamItem').encode(item));
@@ -224,9 +239,13 @@ export class StreamFrames {
 
   /** Returns and clears the frames added since the last call, in order. There is usually one. */
   take(): readonly Buffer[] {
-    if (this.#writer.length > 0) this.#frames.push(this.#writer.take());
+    const writer = this.#borrowedWriter;
+    if (writer === undefined) return NO_FRAMES;
     const frames = this.#frames;
+    if (writer.length > 0) frames.push(writer.take());
     this.#frames = [];
+    this.#borrowedWriter = undefined;
+    idleFrameWriter = writer;
     return frames;
   }
 

@@ -68,6 +68,22 @@ describe('pre-encoded gRPC stream frames', () => {
     expect(frames.take()).toEqual([]);
   });
 
+  it('streams that build frames at the same time, with a reused buffer, each get only their own items', () => {
+    const [first, second] = [new StreamFrames(), new StreamFrames()];
+    const decode = (frames: readonly Buffer[]) =>
+      frames.flatMap((frame) =>
+        codec('StreamResponse')
+          .decode(frame)
+          .items.map((i) => i.touched),
+      );
+    first.add({ touched: 1 });
+    const earlierFrames = first.take();
+    second.add({ touched: 2 });
+    first.add({ touched: 3 });
+    second.add({ touched: 4 });
+    expect([earlierFrames, first.take(), second.take()].map(decode)).toEqual([[1], [3], [2, 4]]);
+  });
+
   it('a revision too large for one message is split over several, linked by the "more" flag', () => {
     const [event] = batch.events;
     const large = { ...event!, data: Buffer.alloc(1_000) };
