@@ -114,14 +114,15 @@ describe('the instance list', () => {
     expect(listEventTypes(LONG_GRACE_ID, linesBefore)).toEqual(['change']);
   });
 
-  it('an instance expires 9.3 to 10.6 seconds after its `register` process gets SIGSTOP', async () => {
+  it('an instance expires 6.6 to 10.6 seconds after its `register` process gets SIGSTOP', async () => {
     const linesBefore = parseLines(watch).length;
     const stoppedAtMs = performance.now();
     registrars.get('b')!.kill('SIGSTOP');
     const leave = await waitForEvent((line) => line.type === 'leave', linesBefore);
     const elapsedMs = performance.now() - stoppedAtMs;
     expect(leave).toMatchObject({ reason: 'expired', instance: { id: 'b' } });
-    expect(elapsedMs).toBeGreaterThan(9_300);
+    // The timeout counts from the last heartbeat, which is up to a third of it earlier.
+    expect(elapsedMs).toBeGreaterThan(6_600);
     expect(elapsedMs).toBeLessThan(10_600);
   });
 });
