@@ -3,6 +3,7 @@
  * member's other work.
  */
 import { expect, test, vi } from 'vitest';
+import type { CheckStatus } from '../../../src/model/health-check.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/limits.js';
 import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
@@ -41,6 +42,33 @@ test('a second scrape reads no instance, and reports the changes since the first
   const children = vi.spyOn(driver.tree, 'children');
   expect((await scrape()).instances).toEqual([{ service: 'web', state: 'UP', count: 2 }]);
   expect(children.mock.calls.map(([path]) => path)).toEqual(['/services']);
+});
+
+test('health checks are counted by service and status', async () => {
+  const driver = new Driver();
+  const registerWith = (service: string, id: string, statuses: readonly CheckStatus[]) => {
+    const checks = statuses.map((status, i) => ({
+      id: `c${i}`,
+      status,
+      output: '',
+      kind: 'ttl' as const,
+    }));
+    driver.apply(register(service, id, { isStatic: true, extension: { checks } }));
+  };
+  registerWith('db', 'a', ['critical']);
+  registerWith('web', 'a', ['passing', 'critical']);
+  registerWith('web', 'b', ['passing']);
+  const counts = new InstanceCounts(driver);
+  const { checks } = await countInstances(
+    () => driver.tree,
+    counts,
+    async () => {},
+  );
+  expect(checks).toEqual([
+    { service: 'db', status: 'critical', count: 1 },
+    { service: 'web', status: 'passing', count: 2 },
+    { service: 'web', status: 'critical', count: 1 },
+  ]);
 });
 
 test('every service with an expected instance count is reported, even one with no instances', async () => {
