@@ -20,6 +20,8 @@ import { crc32 } from 'node:zlib';
 
 /** Maximum number of cached combinations of an installation and a Node.js version. */
 export const CODE_CACHES_MAX = 4;
+/** Starts the name of every cache directory, so that eviction deletes nothing else. */
+const DIR_PREFIX = 'v8-code-';
 const CHECKSUM_BYTES = 4;
 const WRITABLE_BY_OTHERS = 0o022;
 const STICKY = 0o1000;
@@ -43,7 +45,10 @@ export class CodeCache {
     if (env.NODE_DISABLE_COMPILE_CACHE || uid === undefined || !isAbsolute(cacheHome))
       return undefined;
     const key = crc32(`${process.version} ${cachedDataVersionTag()} ${installDir}`).toString(16);
-    const dir = attempt(() => resolveSafeDir(join(cacheHome, 'rollcall', 'code', key), uid));
+    const path = join(cacheHome, 'rollcall', 'code', DIR_PREFIX + key);
+    const dir = attempt(() =>
+      hasTrustedOwners(path, uid) ? resolveSafeDir(path, uid) : undefined,
+    );
     return dir === undefined ? undefined : new CodeCache(dir);
   }
 
@@ -93,6 +98,18 @@ function computeChecksum(source: Buffer, code: Buffer): Buffer {
 }
 
 /**
+ * Returns whether every existing part of the path, including links, belongs to the user or to root.
+ * Otherwise another user could redirect it, as when root runs the CLI with that user's HOME.
+ */
+function hasTrustedOwners(path: string, uid: number): boolean {
+  const owner = lstatSync(path, { throwIfNoEntry: false })?.uid ?? uid;
+  const parent = dirname(path);
+  return (
+    (owner === uid || owner === ROOT_UID) && (parent === path || hasTrustedOwners(parent, uid))
+  );
+}
+
+/**
  * Returns the real path of a directory, which need not exist yet, or undefined if another user
  * could create, replace or write to it.
  */
@@ -118,6 +135,7 @@ function hasSafeAncestors(path: string, uid: number): boolean {
 
 function evictOldest(dir: string): void {
   const caches = readdirSync(dir)
+    .filter((name) => name.startsWith(DIR_PREFIX))
     .map((name) => ({ path: join(dir, name), writtenMs: lstatSync(join(dir, name)).mtimeMs }))
     .sort((a, b) => b.writtenMs - a.writtenMs);
   for (const { path } of caches.slice(CODE_CACHES_MAX)) rmSync(path, { recursive: true });

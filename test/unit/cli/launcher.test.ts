@@ -1,17 +1,20 @@
 /** Tests the code cache of the packaged CLI, and the loader that uses it. */
 import {
   chmodSync,
+  lchownSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   statSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ChunkLoader } from '../../../src/cli/launcher/chunk-loader.js';
 import { CODE_CACHES_MAX, CodeCache } from '../../../src/cli/launcher/code-cache.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 
 const SOURCE = Buffer.from('exports.value = 1;');
@@ -88,6 +91,15 @@ describe('CodeCache', () => {
     expect(cache).toBeUndefined();
   });
 
+  it('is not used by root through a link that another user owns', (context) => {
+    skipIfMissing(context, process.geteuid?.() === 0 ? undefined : 'needs root to change an owner');
+    const [home, target] = [temporaryDirectory(), temporaryDirectory()];
+    symlinkSync(target, join(home, '.cache'));
+    expect(open(home)).toBeDefined();
+    lchownSync(join(home, '.cache'), OTHER_UID, OTHER_UID);
+    expect(open(home)).toBeUndefined();
+  });
+
   it('is not used without a home directory, or with NODE_DISABLE_COMPILE_CACHE', () => {
     const env = { HOME: temporaryDirectory(), NODE_DISABLE_COMPILE_CACHE: '1' };
     expect(CodeCache.open('/opt/rollcall', env)).toBeUndefined();
@@ -107,6 +119,21 @@ describe('CodeCache', () => {
     for (let i = 0; i < 2 * CODE_CACHES_MAX; i++)
       open(home, `/opt/${i}`)!.write('a.js', SOURCE, () => CODE);
     expect(readdirSync(parent)).toHaveLength(CODE_CACHES_MAX);
+  });
+
+  it('evicts only its own entries from a directory that has other files', () => {
+    const [home, target] = [temporaryDirectory(), temporaryDirectory()];
+    mkdirSync(join(home, '.cache', 'rollcall'), { recursive: true, mode: 0o700 });
+    symlinkSync(target, join(home, '.cache', 'rollcall', 'code'));
+    const names = ['documents', 'cafe', '20240101'];
+    for (const name of names) {
+      mkdirSync(join(target, name));
+      utimesSync(join(target, name), 0, 0);
+    }
+    for (let i = 0; i < 2 * CODE_CACHES_MAX; i++)
+      open(home, `/opt/${i}`)!.write('a.js', SOURCE, () => CODE);
+    expect(readdirSync(target)).toEqual(expect.arrayContaining(names));
+    expect(readdirSync(target)).toHaveLength(names.length + CODE_CACHES_MAX);
   });
 });
 
