@@ -5,7 +5,9 @@
 import { describe, expect, test } from 'vitest';
 import type { SessionConfig } from '../../../src/client/core/session.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
+import type { Random } from '../../../src/lib/environment.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
+import { firstChoice } from '../../support/client/test-time.js';
 
 const REGISTRATIONS = {
   timeoutMs: 10_000,
@@ -15,8 +17,8 @@ const REGISTRATIONS = {
 };
 
 /** Opens a session that watches one node, as a registration does. */
-async function setUpSession(config: Partial<SessionConfig> = {}) {
-  const fixture = setUp({ session: { ...REGISTRATIONS, ...config } });
+async function setUpSession(config: Partial<SessionConfig> = {}, random = firstChoice) {
+  const fixture = setUp({ session: { ...REGISTRATIONS, ...config }, random });
   const { cluster, connection, time } = fixture;
   new TreeWatch(connection.watches, '/services/s/i', {});
   await time.advance(0);
@@ -82,6 +84,42 @@ describe('heartbeats', () => {
     expect(cluster.activeMember?.endpoint).toBe(endpoint === A ? B : A);
     expect([links.state.value, state.value]).toEqual(['READY', 'CONNECTED']);
   });
+});
+
+describe('failover with the longest random delays', () => {
+  const longestDelays: Random = { below: (bound) => (bound < 8 ? 0 : bound - 1) };
+  const STALE_AFTER_MS = 1_500;
+  /** The session must have moved by then, which leaves time for slow connects and commits. */
+  const FAILOVER_MS_MAX = 7_000;
+  const cases = [2_000, 0].flatMap((graceMs) =>
+    [3_300, 23_300].flatMap((failsAtMs) =>
+      ['hangs', 'is partitioned'].map((failure) => ({ graceMs, failsAtMs, failure })),
+    ),
+  );
+
+  test.each(cases)(
+    'a session with grace $graceMs leaves in time a member that $failure at $failsAtMs ms, just before a heartbeat',
+    async ({ graceMs, failsAtMs, failure }) => {
+      const { time, cluster, connection, state } = await setUpSession({ graceMs }, longestDelays);
+      await time.advance(failsAtMs);
+      const member = cluster.activeMember!;
+      const ackedAtMs = time.nowMs() - connection.describe().session!.ageMs;
+      if (failure === 'hangs') member.isHung = true;
+      else member.hasNoLeader = true;
+      member.frames.length = 0;
+      // A partitioned member reports once that it is stale, and still responds to probes.
+      for (let ms = 0; cluster.activeMember === member; ms += 10) {
+        const probes = member.frames.splice(0).flatMap(({ operations = [] }) => operations);
+        for (const stream of member.streams) {
+          stream.deliver(probes.map(({ id }) => ({ response: { id, services: { revision: 1 } } })));
+          if (ms === STALE_AFTER_MS) stream.deliver([{ stale: { ageMs: ms } }]);
+        }
+        await time.advance(10);
+      }
+      expect(time.nowMs() - ackedAtMs).toBeLessThan(FAILOVER_MS_MAX);
+      expect(state.value).toBe('CONNECTED');
+    },
+  );
 });
 
 describe('the standby connection', () => {
