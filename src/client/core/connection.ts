@@ -263,7 +263,7 @@ export class Connection {
     const bookmarkOnTouch = sessionManager.config.isForRegistrations === true;
     while (this.#stream.canSend) {
       const operations = this.#takeNextOperations(nowMs);
-      const touch = sessionManager.takeTouch(nowMs);
+      const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
       if (operations.length === 0 && touch === 0) return;
       const ackedSeq = sessionManager.isAttached ? this.#outbox.ackedSeq : 0;
       this.#stream.send({

@@ -102,6 +102,14 @@ export class SessionStateTracker {
   }
 
   /**
+   * Time at which a heartbeat is due while requests are pending. They may be slow because of an
+   * overload or a failure, for which the session should have most of its timeout left.
+   */
+  get busyTouchDueMs(): number {
+    return this.#lastTouchAtMs + this.#shortestTimeoutMs / 3;
+  }
+
+  /**
    * Time at which to probe the member if a heartbeat is still unacknowledged. It is early enough to
    * move to another member before the session expires.
    */
@@ -366,9 +374,10 @@ export class SessionManager {
   }
 
   /** Returns the sequence number of the heartbeat (touch) to send if one is due, otherwise 0. */
-  takeTouch(nowMs: number): number {
+  takeTouch(nowMs: number, hasPendingRequests: boolean): number {
     if (this.#tracker === undefined || !this.isAttached) return 0;
-    return nowMs >= this.#tracker.touchDueMs ? this.#tracker.sendTouch(nowMs) : 0;
+    const dueMs = hasPendingRequests ? this.#tracker.busyTouchDueMs : this.#tracker.touchDueMs;
+    return nowMs >= dueMs ? this.#tracker.sendTouch(nowMs) : 0;
   }
 
   onTouchAcked(touchNumber: number, nowMs: number): void {

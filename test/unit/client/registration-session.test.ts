@@ -42,6 +42,14 @@ describe('heartbeats', () => {
     expect(states).toEqual([]);
   });
 
+  test('a request of a session of registrations carries a heartbeat unless the last one is recent', async () => {
+    const { time, tree, takeFrames } = await setUpSession();
+    await time.advance(1_000);
+    takeFrames();
+    for (const data of ['a', 'b']) await Promise.all([tree.set('/n', data), time.advance(10)]);
+    expect(takeFrames().map(({ touch }) => touch)).toEqual([1, 0]);
+  });
+
   test.each([
     ['a grace period too short for TCP keepalive', { graceMs: 1_500 }, 20],
     ['a grace period and nodes other than instances', { isForRegistrations: false }, 15],
