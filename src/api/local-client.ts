@@ -30,7 +30,7 @@ export type RequestWithoutId<Variant> = Variant extends { readonly id: number }
 /** Placeholder caller information for operations that do not register an instance. */
 const NO_CALLER_INFO: CallerInfo = { address: '', registeredAt: 0 };
 
-/** Identifies a managed health check and gives its unchanged result. */
+/** A heartbeat of a managed health check: the check, and the status that it must already have. */
 interface UnchangedCheck extends Omit<CheckResult, 'output'> {
   readonly service: string;
   readonly id: string;

@@ -35,7 +35,7 @@ export interface PeriodicCheck {
   readonly tlsSkipVerify?: boolean | undefined;
 }
 
-/** Splits a registration's checks into those that this process runs, and the others. */
+/** Splits a registration's checks into probes to run and results that the application reports. */
 export function splitChecks<Other extends object>(
   checks: readonly (PeriodicCheck | Other)[],
 ): { readonly periodic: PeriodicCheck[]; readonly others: Other[] } {

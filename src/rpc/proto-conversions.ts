@@ -104,7 +104,7 @@ export function fromNodeMessage(message: wire.Node): TreeNode {
   };
 }
 
-/** Converts what an event or a snapshot carries beside an instance's node. */
+/** Converts the override and the health of an instance in a watch event or a snapshot. */
 export function fromInstanceMetadata({
   override,
   health,

@@ -513,7 +513,7 @@ export class ReadIndexRounds {
     for (const callback of callbacks) callback(index);
   }
 
-  /** The time from which `retry` repeats the current round, or Infinity if none is in flight. */
+  /** Time at which the in-flight ReadIndex round is due for a retry, or Infinity if none is. */
   get retryAtMs(): number {
     const isInFlight = this.#currentRoundCallbacks.length > 0;
     return isInFlight ? this.#attemptStartedAtMs + this.#retryMs : Number.POSITIVE_INFINITY;

@@ -175,7 +175,7 @@ describe('HTTP probe', () => {
     ]);
   });
 
-  it('an HTTPS probe verifies the certificate unless told to skip that', async () => {
+  it('an HTTPS probe verifies the certificate unless tlsSkipVerify is set', async () => {
     const { certificate: cert, key } = createAuthority('ca').issue('web');
     const port = await listen(createTlsServer({ cert, key }, (_, response) => response.end()));
     const url = `https://${HOST}:${port}/`;
@@ -314,7 +314,7 @@ describe('gRPC probe', () => {
     expect(await runProbe(target(port))).toContain('grpc.health.v1');
   });
 
-  it('a gRPC probe over TLS verifies the certificate unless told to skip that', async () => {
+  it('a gRPC probe over TLS verifies the certificate unless tlsSkipVerify is set', async () => {
     const { certificate, key } = createAuthority('ca').issue('web');
     const keyPair = { cert_chain: Buffer.from(certificate), private_key: Buffer.from(key) };
     const server = new Server();
