@@ -100,12 +100,18 @@ describe('command encoding', () => {
     ).toBeUndefined();
   });
 
-  it('a truncated command fails to decode', () => {
+  // An optional last field takes no bytes if it is absent. The log batch records the length of each
+  // command, so a truncation in front of that field is detected there (log-batch.test.ts).
+  it('a command truncated at any offset fails to decode, except before an optional last field', () => {
     fc.assert(
-      fc.property(anyCommand, fc.nat(), ([envelope, body], offset) => {
+      fc.property(anyCommand, ([envelope, body]) => {
         const bytes = encodeToBytes(envelope, body);
-        expect(decodeCommand(bytes.subarray(0, offset % bytes.length))).toBeUndefined();
+        const decodable = [...bytes.keys()].filter((end) => decodeCommand(bytes.subarray(0, end)));
+        const withoutOptionalField = { ...body, by: undefined, extension: undefined };
+        const { length } = encodeToBytes(envelope, withoutOptionalField as CommandBody);
+        expect(decodable).toEqual(length < bytes.length ? [length] : []);
       }),
+      { numRuns: propertyRuns(100) },
     );
   });
 
