@@ -32,7 +32,12 @@ async function register(
     timeoutMs = 60_000,
   } = {},
 ) {
-  const port = await startHttpServer(handler);
+  let openRequests = 0;
+  const port = await startHttpServer((request, response) => {
+    openRequests++;
+    response.once('close', () => openRequests--);
+    handler(request, response);
+  });
   const probe: Probe = {
     target: { ...DEFAULT_PROBE_SETTINGS, kind: 'http', url: `http://${target}:${port}/` },
     intervalMs: 1_000,
@@ -58,7 +63,11 @@ async function register(
   return {
     deregister,
     waitFor: async (expected: object) => {
-      const advanceAndRead = () => harness.time.advance(1_000).then(readCheck);
+      // A probe takes real time. If the clock advanced meanwhile, the check's TTL could expire first.
+      const advanceAndRead = async () => {
+        if (openRequests === 0) await harness.time.advance(1_000);
+        return readCheck();
+      };
       await expect.poll(advanceAndRead, { interval: 1 }).toMatchObject(expected);
     },
   };
