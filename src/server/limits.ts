@@ -95,6 +95,8 @@ export const CALLS_MAX = 250_000;
  * Maximum number of instances that a metrics scrape counts without yielding (a few milliseconds).
  */
 export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
+/** A page of services ends with the one at which this many instances were counted for it. */
+export const INSTANCES_COUNTED_PER_PAGE_MAX = 2_500;
 /**
  * Minimum size at which a write is authorized before replication, so that a denied write is
  * appended to the Raft log without its body. For smaller writes, replicating the body costs less

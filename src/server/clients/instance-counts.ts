@@ -1,7 +1,7 @@
 /**
  * Per-service counts of instances by state, and the time of their last change. A service is counted
- * on first request and then updated incrementally. Invariant: the counts always match the current
- * tree.
+ * on first request, possibly in several steps, and then updated incrementally. Invariant: the counts
+ * that are returned always match the current tree.
  */
 
 import type { HealthInput } from '../../catalog/service-health.js';
@@ -18,12 +18,6 @@ import type { StateCounts } from '../read-query-types.js';
 import { InstanceLosses } from './instance-losses.js';
 
 const EMPTY_BYTES = new Uint8Array();
-
-const UNLIMITED_LISTING = {
-  limit: Number.POSITIVE_INFINITY,
-  bytesMax: Number.POSITIVE_INFINITY,
-  withData: true,
-};
 
 export class InstanceCounts {
   readonly #state: State;
@@ -63,32 +57,48 @@ export class InstanceCounts {
     return this.#getOrCount(service).healthInput(() => this.#state.tree.departures(service), now);
   }
 
+  /**
+   * Continues the initial count of a service, and returns the number of instances that it decoded,
+   * at most `limit`. Fewer than `limit` means that the count is complete. Callers use it to spread
+   * the cost of a large catalog over several event loop iterations.
+   */
+  advanceCount(service: string, limit: number): number {
+    return this.#advance(service, this.#getOrCreate(service), limit);
+  }
+
   #getOrCount(service: string): ServiceCounts {
-    const path = servicePath(service);
-    let counts = this.#countsByPath.get(path);
-    if (counts === undefined) {
-      counts = this.#countInstances(service, path);
-      // Cache the counts only if the service exists, because entries are evicted only by the event
-      // that deletes the service.
-      if (this.#state.tree.stat(path) !== undefined) this.#countsByPath.set(path, counts);
-    }
+    const counts = this.#getOrCreate(service);
+    this.#advance(service, counts, Number.POSITIVE_INFINITY);
     return counts;
   }
 
-  #countInstances(service: string, path: string): ServiceCounts {
+  #getOrCreate(service: string): ServiceCounts {
+    const path = servicePath(service);
+    const cachedCounts = this.#countsByPath.get(path);
+    if (cachedCounts !== undefined) return cachedCounts;
     const { tree } = this.#state;
-    const nodes = tree.children(path, UNLIMITED_LISTING)?.nodes ?? [];
     const counts = new ServiceCounts();
-    for (const node of nodes) counts.set(lastPathSegment(node.path), toInstanceEntry(node));
-    const lastDepartureTime = tree.departures(service).at(-1)?.time ?? 0;
     const serviceNode = tree.get(path);
     counts.setExpected(decodeExpectedCount(serviceNode?.data), serviceNode?.stat.modifyTime ?? 0);
-    const lastChangeTime = Math.max(lastDepartureTime, counts.since);
-    counts.since = nodes.reduce(
-      (time, { stat }) => Math.max(time, stat.modifyTime),
-      lastChangeTime,
-    );
+    counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
+    // Cache the counts only if the service exists, because entries are evicted only by the event
+    // that deletes the service.
+    if (serviceNode !== undefined) this.#countsByPath.set(path, counts);
     return counts;
+  }
+
+  /** Events apply to a partial count too. An instance that is seen twice replaces its own entry. */
+  #advance(service: string, counts: ServiceCounts, limit: number): number {
+    const { cursor: after } = counts;
+    if (after === undefined) return 0;
+    const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
+    const { nodes = [], more } = this.#state.tree.children(servicePath(service), request) ?? {};
+    for (const node of nodes) {
+      counts.set(lastPathSegment(node.path), toInstanceEntry(node));
+      counts.since = Math.max(counts.since, node.stat.modifyTime);
+    }
+    counts.cursor = more ? lastPathSegment(nodes.at(-1)!.path) : undefined;
+    return nodes.length;
   }
 }
 
@@ -99,6 +109,8 @@ class ServiceCounts implements StateCounts {
   down = 0;
   suspect = 0;
   since = 0;
+  /** The last instance ID that the initial count has read, or undefined once it is complete. */
+  cursor: string | undefined = '';
   readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
   #losses: InstanceLosses | undefined;

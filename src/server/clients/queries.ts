@@ -32,6 +32,7 @@ import type { SuspectInfo } from '../../state/service-instance-reader.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
+import { INSTANCES_COUNTED_PER_PAGE_MAX } from '../limits.js';
 import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
@@ -44,7 +45,7 @@ import type { HealthReader } from './service-health.js';
 interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly watches: Pick<WatchHub, 'subscribersOf'>;
-  readonly counts: Pick<InstanceCounts, 'getCounts'>;
+  readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights'>;
   readonly healthOf: HealthReader;
 }
@@ -472,7 +473,13 @@ function listServices(
   const isVisible = (name: string) =>
     tree.canRead(servicePath(qualifyName(root, name)), identities);
   const { services, more } = tree.services({ root, after, limit: pageLimit(limit), isVisible });
-  const summaries = services.map(({ name, count, expected }) => {
+  // A member decodes a service's instances when it is first asked for its counts. End the page
+  // early instead of decoding a large catalog in one step.
+  let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
+  let length = 0;
+  while (length < services.length && budget > 0)
+    budget -= counts.advanceCount(qualifyName(root, services[length++]!.name), budget);
+  const summaries = services.slice(0, length).map(({ name, count, expected }) => {
     const qualifiedName = qualifyName(root, name);
     return {
       name,
@@ -482,7 +489,7 @@ function listServices(
       health: healthOf(qualifiedName),
     };
   });
-  return { type: 'services', services: summaries, more };
+  return { type: 'services', services: summaries, more: more || length < services.length };
 }
 
 function listSuspects(

@@ -243,7 +243,7 @@ type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'checks' | 'expectations
  */
 export async function countInstances(
   tree: () => Tree,
-  instanceCounts: Pick<InstanceCounts, 'getCounts'>,
+  instanceCounts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>,
   yieldToEventLoop: () => Promise<unknown>,
 ): Promise<ServiceCounts> {
   const instances: InstanceCount[] = [];
@@ -255,6 +255,7 @@ export async function countInstances(
     const service = lastPathSegment(path);
     const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
     if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
+    await countInSteps(service, instanceCounts, yieldToEventLoop);
     const counts = instanceCounts.getCounts(service);
     for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
       if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
@@ -265,6 +266,15 @@ export async function countInstances(
   return { instances, checks, expectations };
 }
 
+async function countInSteps(
+  service: string,
+  counts: Pick<InstanceCounts, 'advanceCount'>,
+  yieldToEventLoop: () => Promise<unknown>,
+): Promise<void> {
+  const limit = INSTANCES_COUNTED_AT_ONCE_MAX;
+  while (counts.advanceCount(service, limit) === limit) await yieldToEventLoop();
+}
+
 async function readHealth(
   core: () => Member['core'],
   yieldToEventLoop: () => Promise<unknown>,
@@ -272,6 +282,7 @@ async function readHealth(
   const results: NamedHealth[] = [];
   for await (const { path } of listServices(() => core().tree, yieldToEventLoop)) {
     const service = lastPathSegment(path);
+    await countInSteps(service, core().parts.clients.counts, yieldToEventLoop);
     const { health, reason } = core().parts.clients.healthOf(service);
     results.push({ service, health, reason });
   }

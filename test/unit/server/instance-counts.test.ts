@@ -3,6 +3,7 @@
  * member's other work.
  */
 import { expect, test, vi } from 'vitest';
+import type { CommandBody } from '../../../src/model/command.js';
 import type { CheckStatus } from '../../../src/model/health-check.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/limits.js';
@@ -25,6 +26,28 @@ test('instances are counted by service and state in chunks, with pauses in betwe
   expect(instances).toHaveLength(1 + OTHER_SERVICE_COUNT);
   expect(instances).toContainEqual({ service: 'web', state: 'UP', count: LARGE_INSTANCE_COUNT });
   expect(pauses).toBeGreaterThanOrEqual(2);
+});
+
+test('a large service is counted in steps, and changes between the steps are counted once', async () => {
+  const driver = new Driver();
+  driver.checksInvariants = false;
+  const counts = new InstanceCounts(driver);
+  const apply = (body: CommandBody) => counts.onApplied(driver.apply(body).events, driver.time);
+  for (let i = 0; i < LARGE_INSTANCE_COUNT; i++)
+    apply(register('web', `m${i}`, { isStatic: true }));
+  const children = vi.spyOn(driver.tree, 'children');
+  let pauses = 0;
+  const pause = async () => {
+    if (pauses++ > 0) return;
+    for (const id of ['a', 'z']) apply(register('web', id, { isStatic: true }));
+    // The first of these was counted already, and the second was not.
+    for (const id of ['m0', 'm99'])
+      apply({ kind: 'delete', path: `/services/web/${id}`, version: -1 });
+  };
+  const { instances } = await countInstances(() => driver.tree, counts, pause);
+  expect(instances).toEqual([{ service: 'web', state: 'UP', count: LARGE_INSTANCE_COUNT }]);
+  const pageSizes = children.mock.results.map(({ value }) => value.nodes.length);
+  expect(Math.max(...pageSizes)).toBe(INSTANCES_COUNTED_AT_ONCE_MAX);
 });
 
 test('a second scrape reads no instance, and reports the changes since the first', async () => {

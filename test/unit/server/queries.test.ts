@@ -12,8 +12,9 @@ import {
   UNPAGED_RESPONSE_BYTES_MAX,
 } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
+import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { executeQuery } from '../../../src/server/clients/queries.js';
-import { POINT_READS_MAX } from '../../../src/server/limits.js';
+import { INSTANCES_COUNTED_PER_PAGE_MAX, POINT_READS_MAX } from '../../../src/server/limits.js';
 import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
 import { spec } from '../../support/instance.js';
 import { nameListToArray } from '../../support/names.js';
@@ -41,6 +42,7 @@ const anonymousContext = {
   watches: { subscribersOf: () => 0 },
   counts: {
     getCounts: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
+    advanceCount: () => 0,
   },
   routing: { weights: () => undefined },
   healthOf: () => makeServiceHealth(),
@@ -432,4 +434,17 @@ describe('the suspects query', () => {
       suspects: [{ instance: { service: 'web', id: 'a' } }],
     });
   });
+});
+
+it('a page of services ends early while their instances have not been counted yet', () => {
+  const { driver } = setUp();
+  const perService = INSTANCES_COUNTED_PER_PAGE_MAX / 2 + 1;
+  for (const service of ['a', 'b', 'c'])
+    for (let i = 0; i < perService; i++)
+      driver.apply(register(service, `${i}`, { isStatic: true }));
+  const context = { ...anonymousContext, counts: new InstanceCounts(driver) };
+  const list = () => executeQuery(driver.tree, { type: 'services', after: '', limit: 0 }, context);
+  const summaries = ['a', 'b', 'c'].map((name) => ({ name, counts: { up: perService } }));
+  expect(list()).toMatchObject({ services: summaries.slice(0, 2), more: true });
+  expect(list()).toMatchObject({ services: summaries, more: false });
 });

@@ -142,14 +142,6 @@ export class ViewDataSource {
   }
 
   /**
-   * Returns true the first time that it is called with `key` for this web UI user, or for any user
-   * with the same identities.
-   */
-  isFirstRequest(key: string): boolean {
-    return this.#cache.isFirstRequest(key);
-  }
-
-  /**
    * Returns the start time of an ongoing problem, such as "no leader", that has lasted `forMs` so
    * far. If `forMs` is undefined, returns the time at which the problem was first observed.
    */
@@ -202,8 +194,6 @@ export class ViewDataCache {
     { readonly since: number; readonly seenAt: number }
   >();
 
-  readonly #requestedKeys = new Set<string>();
-
   constructor(clock: Clock) {
     this.#clock = clock;
   }
@@ -224,12 +214,6 @@ export class ViewDataCache {
     const start = isSameOccurrence ? recordedStart!.since : computedStart;
     this.#conditionStarts.set(condition, { since: start, seenAt: time });
     return start;
-  }
-
-  isFirstRequest(key: string): boolean {
-    const isNew = !this.#requestedKeys.has(key);
-    this.#requestedKeys.add(key);
-    return isNew;
   }
 
   /**

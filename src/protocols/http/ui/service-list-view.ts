@@ -19,18 +19,11 @@ import { getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query-params.js';
 
-/**
- * Page size used the first time that the web UI lists all services. It is small because that first
- * read also has to count each service's instances, which takes a few milliseconds per page.
- */
-const FIRST_LOAD_PAGE_SIZE = 25;
-
 /** Returns a row for every service, sorted by name. */
 export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
   const rows: ServiceRow[] = [];
-  const limit = source.isFirstRequest('services') ? FIRST_LOAD_PAGE_SIZE : 0;
   for (let pageCursor = ''; ; ) {
-    const page = await source.read({ type: 'services', after: pageCursor, limit }, 'services');
+    const page = await source.read({ type: 'services', after: pageCursor, limit: 0 }, 'services');
     for (const service of page.services) rows.push(toServiceRow(service));
     pageCursor = page.services.at(-1)?.name ?? '';
     if (!page.more || pageCursor === '') return rows;
