@@ -81,6 +81,11 @@ const STANDBY_DEFERRALS_MAX = 12;
  * enough to dial it with jitter and to rebalance.
  */
 const TEMPORARY_STANDBY_MS = 3 * STANDBY_JITTER_MS;
+/**
+ * How long such a client waits after a failover before it dials a standby. Meanwhile the members
+ * accept the other clients of the failed member, whose sessions expire unless they attach in time.
+ */
+const RECONNECT_WINDOW_MS = 10_000;
 
 interface MemberLink {
   readonly channel: Channel;
@@ -316,6 +321,8 @@ export class MemberConnections {
     if (link.firstResponseAtMs !== undefined) {
       this.cluster.recordContact(nowMs);
       this.#wantStandbyTemporarily(nowMs);
+      if (this.#standbyWantedUntilMs !== Number.POSITIVE_INFINITY)
+        this.#scheduleStandby(nowMs + RECONNECT_WINDOW_MS);
     }
     this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
     this.#countFlap(link, nowMs);

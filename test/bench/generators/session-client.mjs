@@ -19,8 +19,11 @@ const TOUCH_INTERVAL_MS = SESSION_TIMEOUT_MS_DEFAULT / 3;
 const TOUCH_RETRY_MS = SESSION_GRACE_MS_DEFAULT / 3;
 /** The client leaves a member that sends nothing for this long while a response is pending. */
 const SILENCE_MS_MAX = 2_000;
+/** Like the SDK, it waits longer if it has just left another member for the same reason. */
+const REPEATED_SILENCE_MS_MAX = 4_000;
 const REQUEST_TIMEOUT_MS = 60_000;
 const RECONNECT_JITTER_MS = 200;
+const RECONNECT_WINDOW_MS = 10_000;
 const STANDBY_JITTER_MS = 10_000;
 const OPERATIONS_PER_FRAME = 500;
 
@@ -51,6 +54,7 @@ export class SessionClient {
   #touches = new Map();
   #confirmedAtMs;
   #silenceMs = 0;
+  #silenceLimitMs = SILENCE_MS_MAX;
 
   constructor(endpoints, member) {
     this.#endpoints = endpoints;
@@ -114,7 +118,8 @@ export class SessionClient {
   /** Moves to another member: at once if the session was attached, and otherwise after a delay. */
   #failOver() {
     const member = this.#pickOtherMember();
-    if (this.isAttached) setTimeout(() => this.#dialStandby(), Math.random() * STANDBY_JITTER_MS);
+    const standbyDelayMs = RECONNECT_WINDOW_MS + Math.random() * STANDBY_JITTER_MS;
+    if (this.isAttached) setTimeout(() => this.#dialStandby(), standbyDelayMs);
     const delayMs = this.isAttached ? 0 : Math.random() * RECONNECT_JITTER_MS;
     this.#disconnect();
     if (this.#hasExpired()) return this.#markLost();
@@ -178,7 +183,10 @@ export class SessionClient {
     if (this.#hasExpired()) return this.#markLost();
     const isWaiting = this.isAttached ? this.#touches.size > 0 : !this.#stream.isConnecting;
     if (isWaiting) this.#silenceMs += TOUCH_RETRY_MS;
-    if (this.#silenceMs > SILENCE_MS_MAX) return this.#failOver();
+    if (this.#silenceMs > this.#silenceLimitMs) {
+      this.#silenceLimitMs = REPEATED_SILENCE_MS_MAX;
+      return this.#failOver();
+    }
     if (this.isAttached) {
       this.#touches.set(++this.#lastId, performance.now());
       this.#send([], this.#lastId);
@@ -226,6 +234,7 @@ export class SessionClient {
     if (error !== undefined) return this.#failOver();
     this.#session = open.session;
     this.isAttached = true;
+    this.#silenceLimitMs = SILENCE_MS_MAX;
     this.#confirm(this.#handshake.sentAtMs);
     for (const { operation } of this.#writes.values()) this.#enqueue(operation);
     for (const [id, path] of this.#watches)

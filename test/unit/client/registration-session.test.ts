@@ -155,9 +155,12 @@ describe('the standby connection', () => {
     await time.advance(10);
     expect([cluster.activeMember === member, state.value]).toEqual([false, 'CONNECTED']);
     member.isDown = false;
+    // The members first accept the other clients of the crashed one.
+    await time.advance(9_900);
+    expect(countConnections()).toBe(1);
     await time.advance(15_000);
     expect(countConnections()).toBe(2);
-    await time.advance(20_000);
+    await time.advance(10_000);
     expect(countConnections()).toBe(1);
   });
 });
