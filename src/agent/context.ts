@@ -1,0 +1,61 @@
+/** The settings and dependencies that all parts of the agent share. */
+import type { Registry } from 'prom-client';
+import type { Client, ClientOptions } from '../client/index.js';
+import type { Logger, Time } from '../lib/environment.js';
+
+export interface AgentSettings {
+  /** The name of this host. It identifies the agent, and is the node of Consul's model. */
+  readonly host: string;
+  /** The address at which other hosts reach this one. Default: detected as by the SDK. */
+  readonly address: string | undefined;
+  /** The directory of service files. */
+  readonly servicesDir: string | undefined;
+  /** The directory for session secrets, registrations, check states and the catalog cache. */
+  readonly dataDir: string;
+  /** The timeout of the agent's sessions, which have no disconnect grace period. */
+  readonly sessionTimeoutMs: number;
+  /** If true, a local client without a token registers with the agent's own. */
+  readonly allowsLocalRegistration: boolean;
+  /** The request header whose value keeps a caller on one side of a traffic split. */
+  readonly stickyHeader: string;
+}
+
+export interface AgentContext {
+  readonly settings: AgentSettings;
+  readonly time: Time;
+  readonly logger: Logger;
+  /** The registry that `/metrics` serves. Names start with `rollcall_agent_`. */
+  readonly metrics: Registry;
+  /** The agent's own client, with its token and the disk cache. */
+  readonly client: Client;
+  /**
+   * Opens another client with the agent's endpoints, TLS settings and namespace. It has the agent's
+   * credentials unless `options.token` is set; then it has only that token.
+   */
+  connect(options: ClientOptions): Client;
+}
+
+export interface Listener {
+  /** The bound address, as HOST:PORT. */
+  readonly address: string;
+  /** Stops accepting connections, and closes the open ones within the timeout. */
+  close(timeoutMs: number): Promise<void>;
+}
+
+/** A local port whose TCP connections are forwarded to a service. */
+export interface FixedPort {
+  readonly service: string;
+  /** The loopback port. */
+  readonly listen: number;
+  /** If set, only instances whose `role` tag has this value are used, such as `primary`. */
+  readonly select?: string | undefined;
+  /** `tcp` balances connections. `http` balances requests, as the HTTP proxy does. */
+  readonly protocol: 'tcp' | 'http';
+}
+
+/** A validated configuration change that has not taken effect yet. */
+export interface PreparedChange {
+  commit(): Promise<void>;
+  /** Releases what the preparation acquired, such as bound ports. */
+  rollback(): Promise<void>;
+}
