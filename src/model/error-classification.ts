@@ -59,6 +59,25 @@ const ABORT_CODES: ReadonlySet<unknown> = new Set([
   'UND_ERR_ABORTED',
 ]);
 
+/**
+ * The HTTP methods that are safe to repeat. A request of which nothing was written is retried on
+ * another instance regardless of its method; any other request is retried only if it is idempotent.
+ */
+export const IDEMPOTENT_METHODS: ReadonlySet<string> = new Set([
+  'GET',
+  'HEAD',
+  'OPTIONS',
+  'PUT',
+  'DELETE',
+]);
+/** Error codes that mean that the connection was lost. */
+export const CONNECTION_BROKEN_CODES: readonly string[] = [
+  'ECONNRESET',
+  'ECONNABORTED',
+  'EPIPE',
+  'UND_ERR_SOCKET',
+];
+
 /** Hard limit on the attempts of one call, including attempts that failed to connect. */
 const TOTAL_ATTEMPTS_MAX = 10;
 

@@ -12,8 +12,10 @@ import { type OptionSchemaFor, validateOptionNames } from '../../model/check-opt
 import { DISPATCHER_SERVICES_MAX } from '../../model/client-limits.js';
 import {
   appendResourceLimitHint,
+  CONNECTION_BROKEN_CODES,
   classifyHttpStatus,
   findResourceLimitHint,
+  IDEMPOTENT_METHODS,
   wasLastAttempt,
 } from '../../model/error-classification.js';
 import { isTimeout } from '../../model/errors.js';
@@ -610,17 +612,6 @@ function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders
   return (headers ?? []) as T[];
 }
 
-/**
- * The HTTP methods that are safe to repeat. A request of which nothing was written is retried on
- * another instance regardless of its method; any other request is retried only if it is idempotent.
- */
-const IDEMPOTENT_METHODS: ReadonlySet<string> = new Set([
-  'GET',
-  'HEAD',
-  'OPTIONS',
-  'PUT',
-  'DELETE',
-]);
 /** Error codes caused by the caller's request, which would fail on any instance. */
 const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
   'UND_ERR_INVALID_ARG',
@@ -634,13 +625,6 @@ const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
 const RESOURCE_LIMIT_BACKOFF_MS = 50;
 /** Error codes that mean that the dispatcher retired the pool between the pick and the dispatch. */
 const POOL_CLOSED_CODES: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
-/** Error codes that mean that the connection was lost. */
-const CONNECTION_BROKEN_CODES: readonly string[] = [
-  'ECONNRESET',
-  'ECONNABORTED',
-  'EPIPE',
-  'UND_ERR_SOCKET',
-];
 
 /**
  * The error code for a response header timeout. It applies to the whole request unless
