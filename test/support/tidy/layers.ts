@@ -322,6 +322,19 @@ export const LAYERS: readonly Layer[] = [
     packages: ['undici', 'node:'],
   },
   {
+    folder: 'agent/proxy',
+    imports: [
+      'model',
+      'catalog',
+      'client/discovery/balancing-config.ts',
+      'integrations/http/address.ts',
+      'rpc/tcp-listener.ts',
+      'security/rejection-log-throttle.ts',
+    ],
+    types: ['agent/context.ts', 'client/index.ts'],
+    packages: ['prom-client', 'node:'],
+  },
+  {
     folder: 'integrations/servers',
     imports: [
       'model',

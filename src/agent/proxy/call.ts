@@ -1,0 +1,105 @@
+/**
+ * One request or TCP connection across its attempts. The SDK's load balancer picks the instance of
+ * each attempt, enforces the retry budget, and receives each result.
+ */
+import type { CallResult, Instance, PickHandle } from '../../client/index.js';
+import { findResourceLimitHint, wasLastAttempt } from '../../model/error-classification.js';
+import { LOAD_TIMEOUT_MS } from './limits.js';
+import { ProxyError, toProxyError } from './proxy-error.js';
+import type { ProxyRuntime } from './runtime.js';
+import type { Selection } from './selection.js';
+import type { Service } from './services.js';
+
+export interface CallOptions {
+  readonly service: string;
+  readonly key?: string | undefined;
+  readonly selection?: Selection | undefined;
+}
+
+export interface CallHandler {
+  /** Starts an attempt. It must end with `report`, `retry` or `end`. */
+  onPick(instance: Instance): void;
+  fail(error: ProxyError): void;
+}
+
+export class Call {
+  readonly service: Service;
+  /** The instance of the latest attempt. */
+  instance: Instance | undefined;
+  readonly #runtime: ProxyRuntime;
+  readonly #options: CallOptions;
+  readonly #handler: CallHandler;
+  readonly #triedIds: string[] = [];
+  #refusedCount = 0;
+  #pick: PickHandle | undefined;
+  #hasEnded = false;
+
+  /** Throws if the service name is invalid, or too many services are in use. */
+  constructor(runtime: ProxyRuntime, options: CallOptions, handler: CallHandler) {
+    this.service = runtime.services.retain(options.service);
+    this.#runtime = runtime;
+    this.#options = options;
+    this.#handler = handler;
+  }
+
+  start(): void {
+    const { discovery } = this.service;
+    if (discovery.state !== 'PENDING') return this.#startAttempt(false);
+    discovery.ready({ min: 0, timeoutMs: LOAD_TIMEOUT_MS }).then(
+      () => this.#startAttempt(false),
+      (error: unknown) => this.#fail(toProxyError(error)),
+    );
+  }
+
+  /** Reports the result of the current attempt. Only the first report counts. */
+  report(result: CallResult, latencyMs?: number): void {
+    if (this.#pick === undefined) return;
+    this.#pick.report(result, latencyMs);
+    this.#pick = undefined;
+    this.#runtime.metrics.attempts.inc({ service: this.#options.service, result });
+  }
+
+  /** Reports a failed attempt, and retries on another instance if that is safe and allowed. */
+  retry(cause: ProxyError, outcome: 'unsent' | 'repeatable' | 'final'): void {
+    const isLocalFailure = findResourceLimitHint(cause) !== undefined;
+    this.report(isLocalFailure ? 'cancelled' : 'error');
+    if (outcome === 'unsent') this.#refusedCount++;
+    const attempts = { made: this.#triedIds.length, refused: this.#refusedCount };
+    const message = `${this.#options.service}, instance ${this.instance!.id}: ${cause.message}`;
+    const error = new ProxyError(cause.reason, message);
+    if (outcome === 'final' || isLocalFailure || wasLastAttempt(this.service.maxAttempts, attempts))
+      this.#fail(error);
+    else this.#startAttempt(outcome === 'repeatable', error);
+  }
+
+  /** Ends the call. An attempt that was not reported does not count against its instance. */
+  end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.report('cancelled');
+    this.service.release();
+  }
+
+  #startAttempt(repeated: boolean, previousError?: ProxyError): void {
+    if (this.#hasEnded) return;
+    const { service, key, selection } = this.#options;
+    const tried = this.#triedIds;
+    const exclude = selection === undefined ? tried : [...tried, ...selection.excludedIds];
+    const attempt = tried.length + 1;
+    try {
+      const options = { key, role: selection?.role, exclude, attempt, repeated };
+      this.#pick = this.service.discovery.acquire(options);
+    } catch (error) {
+      // The previous attempt's error is more useful than "no instance left".
+      return this.#fail(previousError ?? toProxyError(error));
+    }
+    if (attempt > 1) this.#runtime.metrics.retries.inc({ service });
+    this.instance = this.#pick.instance;
+    tried.push(this.instance.id);
+    this.#handler.onPick(this.instance);
+  }
+
+  #fail(error: ProxyError): void {
+    if (!this.#hasEnded) this.#handler.fail(error);
+  }
+}

@@ -1,0 +1,104 @@
+/** Opens the proxy's outgoing connections, and refuses those that would reach the proxy itself. */
+import { lookup } from 'node:dns';
+import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { Cancel, Time } from '../../lib/environment.js';
+import { formatHostPort, parseHostPort, parseIp } from '../../lib/net/address.js';
+import { appendResourceLimitHint } from '../../model/error-classification.js';
+import { TCP_KEEP_ALIVE_MS } from './limits.js';
+import { ProxyError } from './proxy-error.js';
+import type { Endpoint } from './request-target.js';
+
+export type ConnectCallback = (result: Socket | ProxyError) => void;
+
+/** The loopback address that a connection to each wildcard address reaches. */
+const LOOPBACK_BY_WILDCARD = new Map([
+  [normalizeIp('0.0.0.0'), normalizeIp('127.0.0.1')],
+  [normalizeIp('::'), normalizeIp('::1')],
+]);
+
+export class Dialer {
+  readonly #time: Time;
+  readonly #ownAddresses = new Set<string>();
+
+  constructor(time: Time) {
+    this.#time = time;
+  }
+
+  /** Refuses connections to a listener's HOST:PORT until the returned function is called. */
+  addOwnAddress(address: string): Cancel {
+    const { host, port } = parseHostPort(address)!;
+    const keys = (isIP(host) === 0 ? ['127.0.0.1', '::1'] : [host]).map((ip) => toKey(ip, port));
+    for (const key of keys) this.#ownAddresses.add(key);
+    return () => {
+      for (const key of keys) this.#ownAddresses.delete(key);
+    };
+  }
+
+  /** Connects and calls back once, never synchronously, unless it is cancelled before. */
+  connect(endpoint: Endpoint, timeoutMs: number, callback: ConnectCallback): Cancel {
+    const address = formatHostPort(endpoint.host, endpoint.port);
+    let socket: Socket | undefined;
+    let isSettled = false;
+    const settle = (result?: Socket | ProxyError): void => {
+      if (isSettled) return;
+      isSettled = true;
+      cancelTimer();
+      if (result !== socket) socket?.destroy();
+      if (result !== undefined) callback(result);
+    };
+    const cancelTimer = this.#time.after(timeoutMs, () =>
+      settle(new ProxyError('timeout', `cannot connect to ${address} within ${timeoutMs} ms`)),
+    );
+    // This listener stays, so that a later error only closes the socket.
+    const onError = (error: Error): void => settle(toConnectError(error, address));
+    try {
+      socket = this.#open(endpoint).on('error', onError);
+      socket.once(endpoint.isSecure ? 'secureConnect' : 'connect', () => {
+        settle(socket!.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS));
+      });
+    } catch (error) {
+      process.nextTick(onError, error);
+    }
+    return () => settle();
+  }
+
+  #open({ host, port, isSecure }: Endpoint): Socket {
+    const loopError = this.#findLoop([host], port);
+    if (loopError !== undefined) throw loopError;
+    const lookupWithoutLoop: LookupFunction = (name, options, callback) =>
+      lookup(name, options, (error, result, family) => {
+        const ips = Array.isArray(result) ? result.map(({ address }) => address) : [result];
+        callback(error ?? this.#findLoop(ips, port) ?? null, result, family);
+      });
+    const options = { host, port, lookup: lookupWithoutLoop };
+    if (!isSecure) return connect(options);
+    return connectTls(isIP(host) === 0 ? { ...options, servername: host } : options);
+  }
+
+  #findLoop(ips: readonly string[], port: number): ProxyError | undefined {
+    const ip = ips.find((candidate) => this.#ownAddresses.has(toKey(candidate, port)));
+    if (ip === undefined) return undefined;
+    return new ProxyError(
+      'loop',
+      `${formatHostPort(ip, port)} is a port of this agent, so the request would loop: use the address of the server`,
+    );
+  }
+}
+
+function normalizeIp(ip: string): string {
+  return parseIp(ip)?.join('.') ?? '';
+}
+
+function toKey(ip: string, port: number): string {
+  const normalizedIp = normalizeIp(ip);
+  return `${LOOPBACK_BY_WILDCARD.get(normalizedIp) ?? normalizedIp}:${port}`;
+}
+
+function toConnectError(error: NodeJS.ErrnoException, address: string): ProxyError {
+  if (error instanceof ProxyError) return error;
+  appendResourceLimitHint(error);
+  // The error of a host with several addresses has a code but no message.
+  const message = `cannot connect to ${address}: ${error.message || error.code}`;
+  return new ProxyError('connect_failed', message, error);
+}

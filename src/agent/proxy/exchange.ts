@@ -1,0 +1,283 @@
+/**
+ * Forwards one HTTP request and its response. As in the SDK's dispatcher, an attempt is reported
+ * when its response has ended, with the time to the response headers as its latency.
+ */
+import { type ClientRequest, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Instance } from '../../client/index.js';
+import { rewriteLocation, rewriteLocationHeaders } from '../../integrations/http/address.js';
+import type { Cancel } from '../../lib/environment.js';
+import {
+  CONNECTION_BROKEN_CODES,
+  classifyHttpStatus,
+  IDEMPOTENT_METHODS,
+} from '../../model/error-classification.js';
+import { Call, type CallHandler } from './call.js';
+import { formatHead, getEndToEndHeaders, getFramingHeader, hasBody } from './headers.js';
+import * as limits from './limits.js';
+import { ProxyError, toProxyError } from './proxy-error.js';
+import { forwardTrailers, RequestBody } from './request-body.js';
+import {
+  type Endpoint,
+  type ExternalTarget,
+  HOPS_HEADER,
+  parseTarget,
+  type ServiceTarget,
+} from './request-target.js';
+import type { ProxyRuntime } from './runtime.js';
+import type { Selection } from './selection.js';
+import type { SocketPool } from './socket-pool.js';
+import { splice } from './tunnel.js';
+
+/** The destination of all requests of a fixed port. */
+export interface FixedRoute {
+  readonly service: string;
+  readonly selection: Selection;
+}
+
+const REPLACED_FOR_SERVICE = ['host', HOPS_HEADER];
+const REPLACED_FOR_EXTERNAL = ['host'];
+const NO_HEADERS: readonly string[] = [];
+
+export class Exchange implements CallHandler {
+  /** True once the connection has switched protocols. */
+  isUpgraded = false;
+  readonly #runtime: ProxyRuntime;
+  readonly #request: IncomingMessage;
+  readonly #response: ServerResponse;
+  readonly #isIdempotent: boolean;
+  readonly #body: RequestBody | undefined;
+  #wantsUpgrade = false;
+  #target!: ServiceTarget | ExternalTarget;
+  #call: Call | undefined;
+  #pool: SocketPool | undefined;
+  #cancelConnect: Cancel | undefined;
+  /** The request of the current attempt. Events of any other are ignored. */
+  #upstream: ClientRequest | undefined;
+  #upgradedSocket: Socket | undefined;
+  #sentAtMs = 0;
+  /** The time from which the response timeout counts, and the body bytes read until then. */
+  #progressAtMs = 0;
+  #progressBytes = 0;
+  #hasContinued = false;
+
+  constructor(runtime: ProxyRuntime, incoming: IncomingMessage, response: ServerResponse) {
+    this.#runtime = runtime;
+    this.#request = incoming;
+    this.#response = response;
+    this.#isIdempotent = IDEMPOTENT_METHODS.has(incoming.method!);
+    this.#body = hasBody(incoming) ? new RequestBody(incoming, this.#isIdempotent) : undefined;
+  }
+
+  get instance(): Instance | undefined {
+    return this.#call?.instance;
+  }
+
+  start(route: FixedRoute | undefined, wantsUpgrade: boolean): void {
+    const { url, headers } = this.#request;
+    this.#wantsUpgrade = wantsUpgrade;
+    try {
+      const target = parseTarget(url!, headers, route?.service);
+      this.#target = target;
+      if (target.service === undefined)
+        return this.#connect(target.endpoint, limits.EXTERNAL_CONNECT_TIMEOUT_MS);
+      const key = headers[this.#runtime.stickyHeader]?.toString() || undefined;
+      const options = { service: target.service, key, selection: route?.selection };
+      this.#call = new Call(this.#runtime, options, this);
+    } catch (error) {
+      return this.fail(toProxyError(error));
+    }
+    this.#call.start();
+  }
+
+  onPick(instance: Instance): void {
+    const pool = this.#call!.service.getPool(instance);
+    this.#pool = pool;
+    this.#sentAtMs = this.#runtime.time.nowMs();
+    const isRetryable = this.#isIdempotent && this.#body === undefined;
+    const socket = pool.take(
+      isRetryable ? limits.SOCKET_IDLE_MS : limits.UNRETRYABLE_SOCKET_IDLE_MS,
+    );
+    if (socket === undefined) this.#connect(pool.endpoint, limits.CONNECT_TIMEOUT_MS);
+    else this.#send(socket, true);
+  }
+
+  /** Responds with the error, or closes the connection if the response has already begun. */
+  fail(error: ProxyError): void {
+    this.end();
+    this.#runtime.metrics.countError(error.reason);
+    if (this.#response.headersSent) this.#response.destroy();
+    else this.#response.writeHead(error.status, error.headers).end(error.body);
+  }
+
+  /** Releases what the exchange holds. An unfinished attempt does not count as a failure. */
+  end(): void {
+    this.#cancelConnect?.();
+    this.#dropUpstream();
+    this.#body?.discard();
+    this.#call?.end();
+  }
+
+  abort(): void {
+    this.end();
+    this.#upgradedSocket?.destroy();
+    this.#request.socket.destroy();
+  }
+
+  /** Fails the request if its instance has neither read from it nor responded for too long. */
+  checkTimeout(nowMs: number): void {
+    if (this.#upstream === undefined || this.#response.headersSent) return;
+    const { byteCount = 0, isWaitingForClient = false } = this.#body ?? {};
+    if (isWaitingForClient || byteCount !== this.#progressBytes) this.#progressAtMs = nowMs;
+    this.#progressBytes = byteCount;
+    if (nowMs - this.#progressAtMs < limits.RESPONSE_TIMEOUT_MS) return;
+    const message = `no response within ${limits.RESPONSE_TIMEOUT_MS / 1000} s`;
+    this.#call?.retry(new ProxyError('timeout', message), 'final');
+  }
+
+  #connect(endpoint: Endpoint, timeoutMs: number): void {
+    this.#cancelConnect = this.#runtime.dialer.connect(endpoint, timeoutMs, (result) => {
+      if (result instanceof ProxyError) return this.#failAttempt(result, 'unsent');
+      this.#pool?.adopt(result);
+      this.#send(result, false);
+    });
+  }
+
+  #send(socket: Socket, isReused: boolean): void {
+    const { bytesRead } = socket;
+    let upstream: ClientRequest;
+    try {
+      upstream = request({
+        method: this.#request.method,
+        path: this.#getPath(),
+        headers: this.#getRequestHeaders() as never,
+        createConnection: () => socket,
+      });
+    } catch (error) {
+      socket.destroy();
+      const message = `the request cannot be forwarded: ${(error as Error).message}`;
+      return this.fail(new ProxyError('bad_request', message));
+    }
+    this.#upstream = upstream;
+    this.#progressAtMs = this.#runtime.time.nowMs();
+    upstream.on('response', (response) => this.#onResponse(upstream, response));
+    upstream.on('error', (error) => {
+      if (this.#upstream !== upstream || this.#response.headersSent) return;
+      this.#onError(error, isReused && socket.bytesRead === bytesRead);
+    });
+    upstream.on('upgrade', (response, _, head) => this.#onUpgrade(response, socket, head));
+    if (this.#body === undefined) return void upstream.end();
+    upstream.on('continue', () => this.#onContinue());
+    this.#body.sendTo(upstream);
+  }
+
+  #getPath(): string {
+    const { path } = this.#target;
+    return this.#pool === undefined || path === '*' ? path : this.#pool.address.base + path;
+  }
+
+  #getRequestHeaders(): string[] {
+    const target = this.#target;
+    const { rawHeaders, headers, method } = this.#request;
+    const isExternal = target.service === undefined;
+    const forwarded = [
+      'Host',
+      isExternal ? target.authority : this.#pool!.address.authority,
+      ...getEndToEndHeaders(rawHeaders, isExternal ? REPLACED_FOR_EXTERNAL : REPLACED_FOR_SERVICE),
+      ...getFramingHeader(this.#request, method!),
+    ];
+    if (!isExternal) forwarded.push(HOPS_HEADER, String(target.hops));
+    if (this.#wantsUpgrade) forwarded.push('Connection', 'Upgrade', 'Upgrade', headers.upgrade!);
+    else forwarded.push('Connection', isExternal ? 'close' : 'keep-alive');
+    return forwarded;
+  }
+
+  #onContinue(): void {
+    if (this.#hasContinued || this.#request.headers.expect === undefined) return;
+    this.#hasContinued = true;
+    this.#response.writeContinue();
+  }
+
+  /** Handles an error before the response. `mayBeStale`: a reused connection returned no byte. */
+  #onError(error: NodeJS.ErrnoException, mayBeStale: boolean): void {
+    const isRepeatable =
+      this.#isIdempotent &&
+      this.#body?.isReplayable !== false &&
+      CONNECTION_BROKEN_CODES.includes(error.code ?? '');
+    if (isRepeatable && mayBeStale) {
+      // The instance probably closed the idle connection, which is not a failure.
+      this.#dropUpstream();
+      return this.#connect(this.#pool!.endpoint, limits.CONNECT_TIMEOUT_MS);
+    }
+    const failure = new ProxyError('bad_response', `no valid response: ${error.message}`);
+    this.#failAttempt(failure, isRepeatable ? 'repeatable' : 'final');
+  }
+
+  #failAttempt(error: ProxyError, outcome: Parameters<Call['retry']>[1]): void {
+    this.#dropUpstream();
+    if (this.#call === undefined) this.fail(error);
+    else this.#call.retry(error, outcome);
+  }
+
+  #dropUpstream(): void {
+    if (this.#upstream === undefined) return;
+    this.#upstream.destroy();
+    this.#upstream = undefined;
+    this.#body?.detach();
+  }
+
+  #onResponse(upstream: ClientRequest, source: IncomingMessage): void {
+    if (this.#upstream !== upstream) return;
+    const response = this.#response;
+    const status = source.statusCode!;
+    const latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
+    if (status < 200 || !VALID_REASON_PHRASE.test(source.statusMessage!))
+      return this.#failAttempt(new ProxyError('bad_response', 'invalid status line'), 'final');
+    response.writeHead(status, source.statusMessage, this.#getResponseHeaders(source));
+    // The first chunk of a stream may come much later than its headers.
+    if (source.headers['content-length'] === undefined) response.flushHeaders();
+    source.on('data', (chunk: Buffer) => {
+      if (response.write(chunk)) return;
+      source.pause();
+      if (response.listenerCount('drain') === 0) response.on('drain', () => source.resume());
+    });
+    source.on('end', () => {
+      if (this.#upstream !== upstream) return;
+      this.#call?.report(classifyHttpStatus(status), latencyMs);
+      // If the instance responded before it had the whole request, the connection is not reusable.
+      if (upstream.writableFinished) this.#upstream = undefined;
+      forwardTrailers(source, response);
+      response.end();
+    });
+    source.on('error', () => {
+      if (this.#upstream !== upstream) return;
+      this.#failAttempt(new ProxyError('bad_response', 'the response is incomplete'), 'final');
+    });
+  }
+
+  #getResponseHeaders({ rawHeaders, headers }: IncomingMessage): string[] {
+    const forwarded = getEndToEndHeaders(rawHeaders, NO_HEADERS);
+    const address = this.#pool?.address;
+    if (address === undefined || headers.location === undefined) return forwarded;
+    const path = this.#getPath();
+    return rewriteLocationHeaders(forwarded, (url) => rewriteLocation(url, address, path));
+  }
+
+  #onUpgrade({ rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
+    const client = this.#request.socket;
+    if (this.#upstream === undefined || client.destroyed) return void socket.destroy();
+    if (!this.#wantsUpgrade) {
+      socket.destroy();
+      return this.#failAttempt(new ProxyError('bad_response', 'unrequested upgrade'), 'final');
+    }
+    this.#upstream = undefined;
+    this.#upgradedSocket = socket;
+    this.isUpgraded = true;
+    this.#call?.report('ok');
+    client.write(Buffer.concat([formatHead('HTTP/1.1 101 Switching Protocols', rawHeaders), head]));
+    splice(client, socket);
+  }
+}
+
+/** Node.js parses reason phrases with control characters, but throws when it is to send them. */
+const VALID_REASON_PHRASE = /^[\t\x20-\x7e\x80-\xff]*$/;

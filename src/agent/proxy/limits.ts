@@ -1,0 +1,41 @@
+/** The limits and timeouts of the proxy and the fixed ports. */
+
+/** Maximum number of client connections of one listener. */
+export const CONNECTIONS_MAX = 2_048;
+/** Maximum number of requests of one connection that wait for a response. */
+export const PIPELINED_REQUESTS_MAX = 32;
+/** Maximum number of services that are subscribed to at once. */
+export const SERVICES_MAX = 256;
+/** A service is unsubscribed after it has not been called for this long. */
+export const SERVICE_IDLE_MS = 600_000;
+/** How long a request waits for the first instance list of its service. */
+export const LOAD_TIMEOUT_MS = 5_000;
+/** Maximum size of a request body that is buffered so that it can be sent again. */
+export const REPLAY_BYTES_MAX = 64 * 1024;
+/** Maximum number of times that a request may pass through agents. More indicates a loop. */
+export const HOPS_MAX = 16;
+
+/** Timeout for connecting to an instance, including the TLS handshake. It equals the SDK's. */
+export const CONNECT_TIMEOUT_MS = 2_000;
+/** Timeout for connecting to a host that is not a service, which may be far away. */
+export const EXTERNAL_CONNECT_TIMEOUT_MS = 30_000;
+/** How long an instance may take to send its response headers. It equals nginx's default. */
+export const RESPONSE_TIMEOUT_MS = 60_000;
+/** A client is disconnected after it has read nothing of a pending response for this long. */
+export const SEND_TIMEOUT_MS = 60_000;
+/** Keep-alive timeout of client connections. It is long so that clients close them first. */
+export const CLIENT_IDLE_MS = 300_000;
+/** Idle time before TCP keep-alive probes start, which detect hosts that have disappeared. */
+export const TCP_KEEP_ALIVE_MS = 30_000;
+
+/** Maximum number of idle connections to one instance. */
+export const IDLE_SOCKETS_MAX = 256;
+/** An idle connection is not reused after this long. Node.js and Apache close theirs after 5 s. */
+export const SOCKET_IDLE_MS = 4_000;
+/**
+ * The same limit for a request that cannot be retried if the instance closes the connection at that
+ * moment. Gunicorn closes its idle connections after 2 s.
+ */
+export const UNRETRYABLE_SOCKET_IDLE_MS = 1_000;
+/** Interval at which timeouts are checked, so that a request needs no timer of its own. */
+export const SWEEP_MS = 2_000;

@@ -1,0 +1,294 @@
+/** One loopback listener, of the proxy or of a fixed port, and its client connections. */
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  ServerResponse,
+  STATUS_CODES,
+} from 'node:http';
+import type { Socket } from 'node:net';
+import type { Cancel } from '../../lib/environment.js';
+import { isLoopback, parseHostPort } from '../../lib/net/address.js';
+import { invalidArgument } from '../../model/errors.js';
+import { type BoundListener, listenOnAll } from '../../rpc/tcp-listener.js';
+import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import type { Listener } from '../context.js';
+import { Exchange, type FixedRoute } from './exchange.js';
+import { formatHead, hasBody, omitHeaders } from './headers.js';
+import * as limits from './limits.js';
+import { ProxyError } from './proxy-error.js';
+import { parseServiceHost } from './request-target.js';
+import type { ProxyRuntime } from './runtime.js';
+import { Tunnel } from './tunnel.js';
+
+/** What a listener does with its connections. Without a route, it is the HTTP proxy. */
+export type ListenerMode =
+  | { readonly protocol: 'http'; readonly route?: FixedRoute }
+  | { readonly protocol: 'tcp'; readonly route: FixedRoute };
+
+interface Connection {
+  readonly socket: Socket;
+  /** The request or tunnel that is being forwarded. */
+  current: Exchange | Tunnel | undefined;
+  /** The number of requests whose responses have not ended. */
+  requestCount: number;
+  /** The bytes that had been sent when the client was last seen reading, and the time of that. */
+  sentBytes: number;
+  sentAtMs: number;
+}
+
+const CONNECTED = 'HTTP/1.1 200 Connection Established\r\n\r\n';
+
+export class ProxyListener implements Listener {
+  address = '';
+  readonly #runtime: ProxyRuntime;
+  readonly #connections = new Map<Socket, Connection>();
+  readonly #logThrottle = new RejectionLogThrottle();
+  /** Undefined until the listener is activated. */
+  #mode: ListenerMode | undefined;
+  #http: Server | undefined;
+  #bound: BoundListener | undefined;
+  #removeOwnAddress: Cancel | undefined;
+  #cancelSweep: Cancel | undefined;
+  /** Set while the listener is closing. Called when a request or connection has ended. */
+  #onProgress: (() => void) | undefined;
+  #closed: Promise<void> | undefined;
+
+  constructor(runtime: ProxyRuntime) {
+    this.#runtime = runtime;
+  }
+
+  async bind(address: string): Promise<void> {
+    if (!isLoopback(parseHostPort(address)?.host ?? ''))
+      throw invalidArgument(
+        `the proxy cannot listen on "${address}": use a loopback address, such as 127.0.0.1:8658`,
+      );
+    this.#bound = await listenOnAll(address, (socket) => this.#accept(socket));
+    this.address = this.#bound.address;
+    this.#removeOwnAddress = this.#runtime.dialer.addOwnAddress(this.address);
+  }
+
+  /** Sets the mode, and closes the connections that were accepted in another one. */
+  activate(mode: ListenerMode): void {
+    this.#abortAll();
+    this.#mode = mode;
+  }
+
+  /** Closes the connections to instances that the route no longer allows. Returns their number. */
+  closeDeselected(): number {
+    const selection = this.#mode?.route?.selection;
+    const deselected = [...this.#connections.values()].filter(
+      ({ current }) => current?.instance !== undefined && !selection?.allows(current.instance),
+    );
+    for (const { current } of deselected) current!.abort();
+    return deselected.length;
+  }
+
+  /** Waits for the requests in progress. Tunnels have no end to wait for, and are closed then. */
+  close(timeoutMs: number): Promise<void> {
+    this.#closed ??= this.#close(timeoutMs);
+    return this.#closed;
+  }
+
+  async #close(timeoutMs: number): Promise<void> {
+    this.#bound?.close();
+    this.#removeOwnAddress?.();
+    const cancelTimer = this.#runtime.time.after(timeoutMs, () => this.#abortAll());
+    await new Promise<void>((resolve) => {
+      this.#onProgress = () => {
+        if (this.#connections.size === 0) resolve();
+        else if (![...this.#connections.values()].some(hasRequestInProgress)) this.#abortAll();
+      };
+      for (const { socket, current } of this.#connections.values())
+        if (current === undefined) socket.destroy();
+      if (timeoutMs === 0) this.#abortAll();
+      this.#onProgress();
+    });
+    cancelTimer();
+    this.#cancelSweep?.();
+    this.#http?.close();
+  }
+
+  #abortAll(): void {
+    for (const { socket, current } of this.#connections.values()) {
+      current?.abort();
+      socket.destroy();
+    }
+  }
+
+  #accept(socket: Socket): void {
+    // An error closes the socket, which is handled below.
+    socket.on('error', () => {});
+    const mode = this.#mode;
+    if (mode === undefined) return void socket.destroy();
+    if (this.#connections.size >= limits.CONNECTIONS_MAX) {
+      const message = `${limits.CONNECTIONS_MAX} connections are open: close idle ones`;
+      return this.#reject(socket, new ProxyError('overloaded', message));
+    }
+    const connection = this.#track(socket);
+    if (mode.protocol === 'http') return this.#serveHttp(socket);
+    socket.allowHalfOpen = true;
+    const onFailed = (error: ProxyError): void => this.#reject(socket, error);
+    const tunnel = new Tunnel(this.#runtime, socket, { onConnected: () => {}, onFailed });
+    connection.current = tunnel;
+    tunnel.connectToService(mode.route);
+  }
+
+  #track(socket: Socket): Connection {
+    const { metrics, time } = this.#runtime;
+    const connection: Connection = {
+      socket,
+      current: undefined,
+      requestCount: 0,
+      sentBytes: 0,
+      sentAtMs: time.nowMs(),
+    };
+    this.#connections.set(socket, connection);
+    metrics.connections.inc();
+    socket.once('close', () => {
+      this.#connections.delete(socket);
+      metrics.connections.dec();
+      this.#onProgress?.();
+    });
+    return connection;
+  }
+
+  /** Closes a connection that the HTTP server does not own. A TCP client gets no explanation. */
+  #reject(socket: Socket, error: ProxyError): void {
+    const { metrics, logger, time } = this.#runtime;
+    metrics.countError(error.reason);
+    if (this.#logThrottle.shouldLog({ peer: this.address, reason: error.reason }, time.nowMs()))
+      logger.warn(
+        { event: 'proxy.connection_failed', listener: this.address, reason: error.reason },
+        `closed a connection to ${this.address}: ${error.message}`,
+      );
+    if (this.#mode?.protocol === 'tcp') return void socket.destroy();
+    const statusLine = `HTTP/1.1 ${error.status} ${STATUS_CODES[error.status]}`;
+    socket.write(formatHead(statusLine, [...error.headers, 'connection', 'close']));
+    socket.resume().end(error.body, () => socket.destroy());
+  }
+
+  /** Passes a socket to the HTTP server, with any bytes that were already read from it. */
+  #serveHttp(socket: Socket, head?: Buffer): void {
+    if (head !== undefined) socket.unshift(head);
+    this.#http ??= this.#createHttpServer();
+    this.#http.emit('connection', socket);
+    this.#scheduleSweep();
+  }
+
+  #createHttpServer(): Server {
+    // There is no timeout for the whole request, because its body may be a stream.
+    const server = createServer({
+      requestTimeout: 0,
+      headersTimeout: limits.CLIENT_IDLE_MS,
+      keepAliveTimeout: limits.CLIENT_IDLE_MS,
+    });
+    // Forward all headers. Their total size is still limited.
+    server.maxHeadersCount = 0;
+    const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
+      this.#onRequest(request, response, false);
+    server.on('request', onRequest).on('checkContinue', onRequest);
+    server.on('upgrade', (request, _, head) => this.#onUpgrade(request, head));
+    server.on('connect', (request, _, head) => this.#onConnect(request, head));
+    // The server starts to enforce its timeouts on this event.
+    server.emit('listening');
+    return server;
+  }
+
+  #onRequest(request: IncomingMessage, response: ServerResponse, wantsUpgrade: boolean): void {
+    const connection = this.#connections.get(request.socket);
+    if (connection === undefined || connection.socket.destroyed) return;
+    if (++connection.requestCount > limits.PIPELINED_REQUESTS_MAX) {
+      this.#runtime.metrics.countError('overloaded');
+      return void connection.socket.destroy();
+    }
+    const start = (): void => {
+      if (connection.socket.destroyed) return;
+      const exchange = new Exchange(this.#runtime, request, response);
+      connection.current = exchange;
+      if (this.#onProgress !== undefined) response.shouldKeepAlive = false;
+      response.on('close', () => {
+        exchange.end();
+        connection.requestCount--;
+        if (connection.current === exchange) connection.current = undefined;
+        if (this.#onProgress !== undefined) connection.socket.destroySoon();
+      });
+      exchange.start(this.#mode?.route, wantsUpgrade);
+    };
+    // A pipelined request starts when the previous response has been sent.
+    if (response.socket !== null) start();
+    else response.once('socket', () => process.nextTick(start));
+  }
+
+  #onUpgrade(request: IncomingMessage, head: Buffer): void {
+    const { socket, method, url, httpVersion, rawHeaders, headers } = request;
+    if (this.#connections.get(socket)?.requestCount !== 0) return void socket.destroy();
+    if (hasBody(request) || headers.upgrade === 'h2c') {
+      // Java's HttpClient offers HTTP/2 with every request. Accepting would bind all its later
+      // requests to one instance, so the request is parsed again without the offer.
+      const requestLine = `${method} ${url} HTTP/${httpVersion}`;
+      const plainHead = formatHead(requestLine, omitHeaders(rawHeaders, ['upgrade']));
+      return this.#serveHttp(socket, Buffer.concat([plainHead, head]));
+    }
+    socket.unshift(head);
+    const response = new ServerResponse(request);
+    response.shouldKeepAlive = false;
+    response.assignSocket(socket);
+    response.on('finish', () => socket.destroySoon());
+    socket.on('drain', () => response.emit('drain'));
+    this.#onRequest(request, response, true);
+  }
+
+  #onConnect({ socket, url = '' }: IncomingMessage, head: Buffer): void {
+    const connection = this.#connections.get(socket);
+    if (connection?.requestCount !== 0) return void socket.destroy();
+    const address = parseHostPort(url);
+    if (address === undefined || this.#mode?.route !== undefined) {
+      const message = `cannot CONNECT to "${url}": send HOST:PORT to the proxy's port`;
+      return this.#reject(socket, new ProxyError('bad_request', message));
+    }
+    const service = parseServiceHost(url);
+    if (service !== undefined && (address.port === 80 || address.port === socket.localPort)) {
+      // Some clients tunnel plain HTTP too. Their requests are balanced like any others.
+      socket.write(CONNECTED);
+      return this.#serveHttp(socket, head);
+    }
+    socket.allowHalfOpen = true;
+    socket.unshift(head);
+    const tunnel = new Tunnel(this.#runtime, socket, {
+      onConnected: () => socket.write(CONNECTED),
+      onFailed: (error) => this.#reject(socket, error),
+    });
+    connection.current = tunnel;
+    if (service === undefined) tunnel.connectToHost({ ...address, isSecure: false });
+    else tunnel.connectToService({ service });
+  }
+
+  #scheduleSweep(): void {
+    const { time } = this.#runtime;
+    this.#cancelSweep ??= time.after(limits.SWEEP_MS, () => {
+      this.#cancelSweep = undefined;
+      const nowMs = time.nowMs();
+      for (const connection of this.#connections.values()) this.#checkTimeouts(connection, nowMs);
+      if (this.#connections.size > 0) this.#scheduleSweep();
+    });
+  }
+
+  #checkTimeouts(connection: Connection, nowMs: number): void {
+    const { socket, current } = connection;
+    if (current instanceof Tunnel || current?.isUpgraded) return;
+    current?.checkTimeout(nowMs);
+    const sentBytes = socket.bytesWritten - socket.writableLength;
+    if (socket.writableLength === 0 || sentBytes !== connection.sentBytes) {
+      connection.sentBytes = sentBytes;
+      connection.sentAtMs = nowMs;
+    } else if (nowMs - connection.sentAtMs >= limits.SEND_TIMEOUT_MS) {
+      this.#runtime.metrics.countError('slow_client');
+      socket.destroy();
+    }
+  }
+}
+
+function hasRequestInProgress({ current }: Connection): boolean {
+  return current instanceof Exchange && !current.isUpgraded;
+}

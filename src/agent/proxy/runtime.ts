@@ -1,0 +1,38 @@
+/** The state that the proxy and the fixed ports of one agent share. */
+import type { Logger, Time } from '../../lib/environment.js';
+import type { AgentContext } from '../context.js';
+import { Dialer } from './dialer.js';
+import { ProxyMetrics } from './metrics.js';
+import { ServiceTable } from './services.js';
+
+export interface ProxyRuntime {
+  readonly time: Time;
+  readonly logger: Logger;
+  /** The name of the sticky header, in lowercase. */
+  readonly stickyHeader: string;
+  readonly metrics: ProxyMetrics;
+  readonly dialer: Dialer;
+  readonly services: ServiceTable;
+}
+
+const runtimes = new WeakMap<AgentContext, ProxyRuntime>();
+
+/** Returns the agent's runtime, so that all its listeners use one load balancer per service. */
+export function getRuntime(context: AgentContext): ProxyRuntime {
+  const runtime = runtimes.get(context) ?? createRuntime(context);
+  runtimes.set(context, runtime);
+  return runtime;
+}
+
+function createRuntime(context: AgentContext): ProxyRuntime {
+  const { time, logger, settings } = context;
+  const metrics = new ProxyMetrics(context.metrics);
+  return {
+    time,
+    logger,
+    stickyHeader: settings.stickyHeader.toLowerCase(),
+    metrics,
+    dialer: new Dialer(time),
+    services: new ServiceTable(context, metrics),
+  };
+}

@@ -1,0 +1,149 @@
+/** The services that are called through the proxy, each with its load balancer and socket pools. */
+import { UNSET_SETTINGS } from '../../catalog/service-view.js';
+import { resolveBalancingConfig } from '../../client/discovery/balancing-config.js';
+import type { Discovery, Instance } from '../../client/index.js';
+import { getPoolKey, shouldKeepSockets } from '../../integrations/http/address.js';
+import type { Cancel, Time } from '../../lib/environment.js';
+import type { AgentContext } from '../context.js';
+import { SERVICE_IDLE_MS, SERVICES_MAX, SOCKET_IDLE_MS } from './limits.js';
+import type { ProxyMetrics } from './metrics.js';
+import { ProxyError } from './proxy-error.js';
+import { SocketPool } from './socket-pool.js';
+
+export class Service {
+  readonly discovery: Discovery;
+  readonly #time: Time;
+  readonly #pools = new Map<string, SocketPool>();
+  /** A cache of `#pools`, which saves computing the pool key for each request. */
+  readonly #poolByInstance = new WeakMap<Instance, SocketPool>();
+  #userCount = 0;
+  #releasedAtMs = 0;
+
+  constructor(discovery: Discovery, time: Time) {
+    this.discovery = discovery;
+    this.#time = time;
+    discovery.subscribe(({ instances }) => this.#retainPools(instances));
+  }
+
+  /** The maximum number of attempts of one call, from the service's settings. */
+  get maxAttempts(): number {
+    const settings = this.discovery.settings ?? UNSET_SETTINGS;
+    return resolveBalancingConfig({}, settings, '').retry?.maxAttempts ?? 1;
+  }
+
+  /** The time since the last user released the service, or undefined while it has users. */
+  get idleMs(): number | undefined {
+    return this.#userCount > 0 ? undefined : this.#time.nowMs() - this.#releasedAtMs;
+  }
+
+  /** Keeps the subscription open until `release` is called. */
+  retain(): this {
+    this.#userCount++;
+    return this;
+  }
+
+  release(): void {
+    if (--this.#userCount === 0) this.#releasedAtMs = this.#time.nowMs();
+  }
+
+  getPool(instance: Instance): SocketPool {
+    const cachedPool = this.#poolByInstance.get(instance);
+    if (cachedPool !== undefined && !cachedPool.isRetired) return cachedPool;
+    const key = getKey(instance);
+    const pool = this.#pools.get(key) ?? new SocketPool(instance, this.#time);
+    this.#pools.set(key, pool);
+    this.#poolByInstance.set(instance, pool);
+    return pool;
+  }
+
+  sweep(): void {
+    for (const pool of this.#pools.values()) pool.sweep();
+  }
+
+  close(): Promise<void> {
+    this.#retainPools([]);
+    return this.discovery.close();
+  }
+
+  #retainPools(instances: readonly Instance[]): void {
+    if (this.#pools.size === 0) return;
+    const keys = new Set(instances.filter(shouldKeepSockets).map(getKey));
+    for (const [key, pool] of this.#pools) {
+      if (keys.has(key)) continue;
+      pool.retire();
+      this.#pools.delete(key);
+    }
+  }
+}
+
+function getKey(instance: Instance): string {
+  return getPoolKey(instance) + instance.basePath;
+}
+
+export class ServiceTable {
+  readonly #context: AgentContext;
+  readonly #metrics: ProxyMetrics;
+  readonly #services = new Map<string, Service>();
+  #cancelSweep: Cancel | undefined;
+
+  constructor(context: AgentContext, metrics: ProxyMetrics) {
+    this.#context = context;
+    this.#metrics = metrics;
+  }
+
+  /** Returns the service, subscribing to it if necessary. The caller must release it. */
+  retain(name: string): Service {
+    const service = this.#services.get(name);
+    const isOpen = service !== undefined && service.discovery.state !== 'CLOSED';
+    return (isOpen ? service : this.#open(name)).retain();
+  }
+
+  /** Unsubscribes from all services that have been idle for at least `idleMs`. */
+  closeIdle(idleMs: number): void {
+    for (const [name, service] of this.#services)
+      if ((service.idleMs ?? -1) >= idleMs) this.#close(name);
+  }
+
+  #open(name: string): Service {
+    const { client, time } = this.#context;
+    this.#close(name);
+    const evictedName = this.#services.size < SERVICES_MAX ? undefined : this.#selectEviction();
+    const service = new Service(client.discover(name), time);
+    if (evictedName !== undefined) this.#close(evictedName);
+    this.#services.set(name, service);
+    this.#metrics.services.set(this.#services.size);
+    this.#scheduleSweep();
+    return service;
+  }
+
+  /**
+   * Returns the least recently used idle service. Those without instances come first, so that
+   * requests for unknown names do not evict the services that are in use.
+   */
+  #selectEviction(): string {
+    const idle = [...this.#services].filter(([, service]) => service.idleMs !== undefined);
+    const empty = idle.filter(([, service]) => service.discovery.instances.length === 0);
+    const [oldest] = (empty.length > 0 ? empty : idle).sort((a, b) => b[1].idleMs! - a[1].idleMs!);
+    if (oldest !== undefined) return oldest[0];
+    throw new ProxyError('overloaded', `${SERVICES_MAX} services are in use at once: retry later`);
+  }
+
+  #close(name: string): void {
+    const service = this.#services.get(name);
+    if (service === undefined) return;
+    this.#services.delete(name);
+    this.#metrics.removeService(name);
+    this.#metrics.services.set(this.#services.size);
+    // This fails only if the client is closing, which ends the subscription anyway.
+    service.close().catch(() => {});
+  }
+
+  #scheduleSweep(): void {
+    this.#cancelSweep ??= this.#context.time.after(SOCKET_IDLE_MS, () => {
+      this.#cancelSweep = undefined;
+      this.closeIdle(SERVICE_IDLE_MS);
+      for (const service of this.#services.values()) service.sweep();
+      if (this.#services.size > 0) this.#scheduleSweep();
+    });
+  }
+}
