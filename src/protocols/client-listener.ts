@@ -10,7 +10,8 @@ import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
 import { overloadedError, type RollcallError } from '../model/errors.js';
 import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
 import type { AdmittedConnection } from '../server/connection-limiter.js';
-import type { ProtocolContext } from '../server/protocol-adapter.js';
+import type { AccessChecker, Service } from '../server/member-api.js';
+import type { ProtocolContext, ProtocolMetrics } from '../server/protocol-adapter.js';
 import { type AcceptedConnection, TlsMux, type TlsMuxOptions } from './tls-mux.js';
 
 export interface Client extends AcceptedConnection {
@@ -32,10 +33,12 @@ export interface ListenerOptions extends Pick<TlsMuxOptions, 'protocols'> {
   readonly onConnection: (client: Client) => void;
 }
 
-type ListenerDeps = Pick<
-  ProtocolContext,
-  'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'
->;
+export interface ListenerDeps extends Pick<ProtocolContext, 'listen' | 'tls' | 'logger' | 'time'> {
+  readonly service: Pick<Service, 'connections'> & {
+    readonly access: Pick<AccessChecker, 'isOperator'>;
+  };
+  readonly metrics: Pick<ProtocolMetrics, 'plaintext'>;
+}
 
 /** Starts a client listener. Rejects with the system error if it cannot listen. */
 export async function listenForClients(

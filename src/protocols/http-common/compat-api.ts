@@ -69,7 +69,7 @@ export interface CompatDeps {
   ): Promise<Result>;
 }
 
-export interface CompatRoute {
+export interface CompatRoute<Deps = CompatDeps> {
   readonly verb: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /**
    * The route pattern, such as "/v1/health/service/:name". A trailing slash in a request is
@@ -78,10 +78,7 @@ export interface CompatRoute {
   readonly path: string;
   /** Set if the route needs no role. All other routes reject a client without one. */
   readonly isPublic?: true;
-  readonly handle: (
-    request: CompatRequest,
-    deps: CompatDeps,
-  ) => CompatResponse | Promise<CompatResponse>;
+  readonly handle: (request: CompatRequest, deps: Deps) => CompatResponse | Promise<CompatResponse>;
 }
 
 /**
@@ -98,10 +95,10 @@ export function createErrorMapper(
   });
 }
 
-export interface CompatApi {
+export interface CompatApi<Deps = CompatDeps> {
   /** The protocol's name, used in metrics. */
   readonly name: string;
-  readonly routes: readonly CompatRoute[];
+  readonly routes: readonly CompatRoute<Deps>[];
   /** Returns the request's credential as "Bearer TOKEN", or undefined if it has none. */
   readonly getAuthorization: (
     request: Pick<CompatRequest, 'headers' | 'query'>,
@@ -113,7 +110,7 @@ export interface CompatApi {
   /**
    * Starts background work that runs while the listener is open. Returns a function that stops it.
    */
-  readonly startBackgroundTasks?: (deps: CompatDeps) => () => void;
+  readonly startBackgroundTasks?: (deps: Deps) => () => void;
   /** Converts an error to a response in this protocol's format. */
   readonly toErrorResponse: (error: RollcallError) => CompatResponse;
 }

@@ -1,23 +1,5 @@
-/**
- * HTTP server for compatibility APIs, which emulate another product so that its clients work
- * unchanged. It handles the HTTP concerns: connections, authentication, request bodies, long polls
- * and responses. The `CompatApi` supplies the routes and their content.
- */
+/** Serves a compatibility API on a member, with the member's authentication and data. */
 
-import {
-  createServer,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
-import type { Socket } from 'node:net';
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
-import { getRequestListener } from '@hono/node-server';
-import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
-import { type Context, type Handler, Hono } from 'hono';
-import { SharedBudget } from '../../admission/fair-share.js';
 import { CatalogCache } from '../../api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { withLocalClient } from '../../api/local-client.js';
@@ -25,322 +7,77 @@ import { ManagedInstances } from '../../api/managed-instances.js';
 import { authorize } from '../../api/member-operations.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { TtlRegistrations } from '../../api/ttl-registration.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import type { Time } from '../../lib/environment.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import {
-  HTTP_BODIES_BYTES_MAX,
-  HTTP_BODY_BYTES_MAX,
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_STALL_TIMEOUT_MS,
-} from '../../model/limits.js';
+import { RollcallError } from '../../model/errors.js';
 import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
-import {
-  type Client,
-  connectionLimitError,
-  isFromThisMachine,
-  listenForClients,
-} from '../client-listener.js';
+import { isFromThisMachine } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
-import { SlowClientMonitor } from '../slow-clients.js';
-import type {
-  CompatApi,
-  CompatDeps,
-  CompatRequest,
-  CompatResponse,
-  CompatRoute,
-} from './compat-api.js';
+import type { CompatApi, CompatDeps } from './compat-api.js';
+import { type CompatBackend, startCompatListener } from './compat-listener.js';
 import { HostCheck } from './host-check.js';
-import { HTTP_COMPAT_IDLE_MS_MAX, HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
-import {
-  LongPollLimiter,
-  ResponseScheduler,
-  readBody,
-  serializePipelined,
-} from './request-limits.js';
-
-interface CompatEnv {
-  Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
-}
-
-const TIMEOUTS = {
-  // A slow or idle client may not hold a connection for longer than these timeouts.
-  headersTimeout: 10_000,
-  requestTimeout: 30_000,
-  connectionsCheckingInterval: 2_000,
-  // Keep idle connections open for long: a client that reuses a connection the server has just
-  // closed gets a failed request.
-  keepAliveTimeout: HTTP_COMPAT_IDLE_MS_MAX,
-};
-const CLOSE_POLL_MS = 20;
-/** Captures the query of a request target, with its question mark. */
-const QUERY_PATTERN = /^[^?#]*(\?[^#]*)/;
 
 export async function startCompatServer(
   context: ProtocolContext,
   api: CompatApi,
 ): Promise<ProtocolServer> {
-  const dispatcher = new CompatDispatcher(context, api);
-  const slowClients = new SlowClientMonitor(
-    context.service.connections.sendBufferBudget,
-    context.time,
-  );
-  const requestListener = getRequestListener(dispatcher.app.fetch, {
-    overrideGlobalObjects: false,
-  });
-  const server = createServer(TIMEOUTS, serializePipelined(requestListener, slowClients));
-  server.timeout = HTTP_STALL_TIMEOUT_MS;
-  const listener = await listenForClients(context, {
-    name: api.name,
-    protocols: ['http/1.1'],
-    onConnection: (client) => {
-      dispatcher.clients.set(client.socket, client);
-      client.socket.once('close', () => dispatcher.clients.delete(client.socket));
-      server.emit('connection', client.socket);
-      if (client.socket.isPaused()) client.socket.resume();
-    },
-  });
-  // This server never listens itself; sockets are handed to it. Node.js enforces request timeouts
-  // only after the 'listening' event.
-  server.emit('listening');
-  const stopBackgroundTasks = api.startBackgroundTasks?.(dispatcher.deps);
+  const backend = createBackend(context);
+  const listener = await startCompatListener(backend, api);
   return {
     address: listener.address,
-    close: async (withinMs) => {
-      listener.close();
-      stopBackgroundTasks?.();
-      dispatcher.close();
-      await close(server, dispatcher.clients, { time: context.time, withinMs });
+    close: (withinMs) => {
+      const closed = listener.close(withinMs);
+      backend.deps.catalogCache.close();
+      return closed;
     },
   };
 }
 
-/**
- * Lets in-flight requests finish, then destroys the connections that are still open after
- * `withinMs`.
- */
-async function close(
-  server: Server,
-  connections: ReadonlyMap<Socket, unknown>,
-  { time, withinMs }: { readonly time: Time; readonly withinMs: number },
-): Promise<void> {
-  const deadlineMs = time.nowMs() + withinMs;
-  while (connections.size > 0 && time.nowMs() < deadlineMs) {
-    server.closeIdleConnections();
-    await new Promise<void>((resolve) => void time.after(CLOSE_POLL_MS, resolve));
-  }
-  for (const socket of connections.keys()) socket.destroy();
-  // Close the HTTP server, although it never listened, to stop its internal timer that checks
-  // connection timeouts.
-  server.close();
-}
-
-const compress = promisify(gzip);
-const compressCached = memoizeWeak((body: Buffer) => compress(body));
-
-/** Authenticates requests and dispatches them to the handlers in the API's route table. */
-class CompatDispatcher {
-  readonly app = new Hono<CompatEnv>({ strict: false });
-  /** The client behind each open connection. */
-  readonly clients = new Map<Socket, Client>();
-  readonly #context: ProtocolContext;
-  readonly #api: CompatApi;
-  readonly #tokenAuthenticator: TokenAuthenticator;
-  readonly #hostCheck: HostCheck;
-  readonly deps: CompatDeps;
-  readonly #waiters = new LongPollLimiter();
-  readonly #responseScheduler: ResponseScheduler;
-  readonly #bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
-  readonly #closing = new AbortController();
-
-  constructor(context: ProtocolContext, api: CompatApi) {
-    const { service, metrics, logger, ownerHash, time } = context;
-    const [env, memberName] = [createEnvironment(time), service.status().self.name];
-    const onFault = createFaultHandler(logger);
-    const callContext = { service, onFault, deps: env, ticker: new SharedTicker(env) };
-    this.#context = context;
-    this.#api = api;
-    this.#hostCheck = new HostCheck(context);
-    this.#tokenAuthenticator = new TokenAuthenticator({
-      member: memberName,
-      access: service.access,
-      ownerHash,
-      metrics,
-      logger,
-      deps: env,
-    });
-    const ttlRegistrations = new TtlRegistrations({
-      ...callContext,
-      namespace: context.settings?.namespace,
-    });
-    const withClient: CompatDeps['withClient'] = (principal, action) =>
-      withLocalClient(callContext, { principal, timeoutMs: 0 }, action);
-    this.deps = {
+function createBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
+  const { service, metrics, logger, ownerHash, time } = context;
+  const env = createEnvironment(time);
+  const onFault = createFaultHandler(logger);
+  const callContext = { service, onFault, deps: env, ticker: new SharedTicker(env) };
+  const tokenAuthenticator = new TokenAuthenticator({
+    member: service.status().self.name,
+    access: service.access,
+    ownerHash,
+    metrics,
+    logger,
+    deps: env,
+  });
+  const withClient: CompatDeps['withClient'] = (principal, action) =>
+    withLocalClient(callContext, { principal, timeoutMs: 0 }, action);
+  return {
+    ...context,
+    onFault,
+    hostCheck: new HostCheck(context),
+    deps: {
       service,
       time,
       catalogCache: new CatalogCache(callContext),
-      ttlRegistrations,
+      ttlRegistrations: new TtlRegistrations({
+        ...callContext,
+        namespace: context.settings?.namespace,
+      }),
       managedInstances: new ManagedInstances(callContext),
       run: (operation, message, principal) =>
         withClient(principal, (localClient) => localClient.run(operation, message)),
       withClient,
-    };
-    this.#responseScheduler = new ResponseScheduler(env, service.connections.sendBufferBudget);
-    for (const route of api.routes) this.app.on(route.verb, route.path, this.#createHandler(route));
-    this.app.notFound((c) => {
-      const text = `${c.req.method} ${c.req.path} is not supported by Rollcall's ${api.name} compatibility API; see docs/compatibility/${api.name}.md`;
-      return this.#send(c, api.toErrorResponse(new RollcallError('UNIMPLEMENTED', text)));
-    });
-    this.app.onError((error, c) => {
-      return this.#send(c, api.toErrorResponse(isRollcallError(error) ? error : onFault(error)));
-    });
-  }
-
-  close(): void {
-    this.#closing.abort();
-    this.deps.catalogCache.close();
-  }
-
-  /**
-   * Creates the handler for a route. Requests are recorded in metrics, except long polls, whose
-   * duration is meaningless.
-   */
-  #createHandler(route: CompatRoute): Handler<CompatEnv> {
-    const { metrics, time } = this.#context;
-    const name = `${this.#api.name}/${route.verb} ${route.path}`;
-    return async (c) => {
-      const startedMs = time.nowMs();
-      const recordRequest = (code: string) =>
-        metrics.request(name, code, (time.nowMs() - startedMs) / 1_000);
-      let hasWaited = false;
-      try {
-        const request = await this.#buildRequest(c, () => {
-          hasWaited = true;
-        });
-        if (route.isPublic !== true) await this.#requireRole(request);
-        const response = await route.handle(request, this.deps);
-        if (!hasWaited) recordRequest('OK');
-        return await this.#send(c, response, hasWaited);
-      } catch (error) {
-        recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
-        throw error;
-      }
-    };
-  }
-
-  /** Rejects with DENIED unless the client has a role in the namespace of the request. */
-  #requireRole(request: CompatRequest): Promise<void> {
-    const principal = this.#api.getPrincipal?.(request) ?? { identities: request.identities };
-    return new Promise((resolve, reject) =>
-      authorize('anyRole', principal, this.#context.service, (denial) =>
-        denial === undefined ? resolve() : reject(denial),
-      ),
-    );
-  }
-
-  async #buildRequest(c: Context<CompatEnv>, onWait: () => void): Promise<CompatRequest> {
-    const { incoming } = c.env;
-    const { headers } = incoming;
-    const query = new URLSearchParams(QUERY_PATTERN.exec(incoming.url!)?.[1]);
-    rejectBrowserWrites(incoming);
-    const { identities, address } = await this.#identify(incoming, query);
-    const hostError = this.#hostCheck.validate(incoming, identities);
-    if (hostError !== undefined) throw hostError;
-    const bytes = async (bytesMax: number) => {
-      const body = await readBody(incoming, this.#bodyBudget, bytesMax);
-      // Authenticate again, because a client can delay its body until its token has expired or been
-      // rotated.
-      await this.#identify(incoming, query);
-      return body;
-    };
-    return {
-      pathParams: c.req.param(),
-      // A request through a proxy may have an absolute URL.
-      rawPath: incoming.url!.replace(/^https?:\/\/[^/]*|\?.*/gs, ''),
-      query,
-      headers,
-      identities,
-      address,
-      text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
-      bytes,
-      longPoll: async (task) => {
-        onWait();
-        const release = this.#waiters.acquire(incoming.socket, identities);
-        try {
-          const result = await task(AbortSignal.any([c.req.raw.signal, this.#closing.signal]));
-          await this.#responseScheduler.wait();
-          return result;
-        } finally {
-          release();
-        }
-      },
-    };
-  }
-
-  async #identify(
-    { socket, headers }: IncomingMessage,
-    query: URLSearchParams,
-  ): Promise<Pick<CompatRequest, 'identities' | 'address'>> {
-    const { error: admissionError, authenticatedIdentities, keep } = this.clients.get(socket)!;
-    // If the connection itself was rejected when it was accepted, fail the request with that error
-    // without checking its token.
-    if (admissionError !== undefined) throw admissionError;
-    const address = unmapIpv4(socket.remoteAddress ?? '');
-    const authorization = this.#api.getAuthorization({ headers, query });
-    const authResult =
-      authorization &&
-      (await this.#tokenAuthenticator.identify(authorization, {
-        address,
+    },
+    authenticate: async (authorization, socket) => {
+      const result = await tokenAuthenticator.identify(authorization, {
+        address: unmapIpv4(socket.remoteAddress ?? ''),
         isLocal: isFromThisMachine(socket),
-      }));
-    if (authResult instanceof RollcallError) throw authResult;
-    const identities = [
-      `ip:${address}`,
-      ...authenticatedIdentities,
-      ...(authResult ? [authResult.identity] : []),
-    ];
-    if (keep(identities)) return { identities, address };
-    throw connectionLimitError();
-  }
-
-  /**
-   * Writes the response directly to the connection, bypassing the extra stream that Hono's Node.js
-   * adapter would use.
-   */
-  async #send(
-    c: Context<CompatEnv>,
-    { status = 200, headers, body = '' }: CompatResponse,
-    hasWaited = false,
-  ): Promise<Response> {
-    const { incoming, outgoing } = c.env;
-    const isLargeBody = Buffer.byteLength(body) >= HTTP_COMPRESSION_BYTES_MIN;
-    const shouldCompress =
-      isLargeBody && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
-    const compressedBody =
-      shouldCompress && (typeof body === 'string' ? compress(body) : compressCached(body));
-    const bytes = compressedBody ? await compressedBody : body;
-    const length = Buffer.byteLength(bytes);
-    if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
-      await this.#responseScheduler.waitOrReject(length);
-    // Spread the responses to blocking queries over several event-loop iterations, because all
-    // queries that share a body resume at once when it has been encoded.
-    else if (hasWaited) await this.#responseScheduler.wait(length);
-    const allHeaders: OutgoingHttpHeaders = Object.assign({}, headers);
-    if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
-    if (status !== 204) allHeaders['content-length'] = length;
-    outgoing.writeHead(status, allHeaders);
-    outgoing.end(bytes);
-    return RESPONSE_ALREADY_SENT;
-  }
-}
-
-/**
- * CSRF protection. Rejects writes that carry an Origin header, because any website could send them
- * through a visitor's browser to a member on that machine.
- */
-function rejectBrowserWrites({ method, headers }: IncomingMessage): void {
-  if (method === 'GET' || headers.origin === undefined) return;
-  throw new RollcallError('DENIED', 'write requests from web pages are not allowed on this port');
+      });
+      if (result instanceof RollcallError) throw result;
+      return result?.identity;
+    },
+    authorize: (principal) =>
+      new Promise((resolve, reject) =>
+        authorize('anyRole', principal, service, (denial) =>
+          denial === undefined ? resolve() : reject(denial),
+        ),
+      ),
+  };
 }

@@ -15,7 +15,9 @@ import type { ProtocolContext } from '../../server/protocol-adapter.js';
  */
 const NAME_LENGTH_MAX = 253;
 
-type HostCheckDeps = Pick<ProtocolContext, 'service' | 'logger' | 'time' | 'allowedHosts'>;
+interface HostCheckDeps extends Pick<ProtocolContext, 'logger' | 'time' | 'allowedHosts'> {
+  readonly service: Pick<ProtocolContext['service'], 'members'>;
+}
 
 export class HostCheck {
   readonly #deps: HostCheckDeps;
