@@ -32,6 +32,11 @@ export interface ServiceState {
    */
   readonly clusterEpoch: string;
   /**
+   * The time since the state was last known to be current. Only an agent sets it, and only while
+   * the state is stale.
+   */
+  readonly staleMs?: number;
+  /**
    * Returns the changes after a revision, in order. Returns undefined if the revision is too old or
    * from another cluster epoch; the caller must then use the full instance list.
    */
@@ -51,6 +56,8 @@ export interface CatalogState {
   /** The revision of the last change to any instance or service settings, at least 1. */
   readonly lastChangeRevision: number;
   readonly clusterEpoch: string;
+  /** See `ServiceState.staleMs`. */
+  readonly staleMs?: number;
 }
 
 export interface CatalogWaitOptions {

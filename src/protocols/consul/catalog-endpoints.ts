@@ -3,16 +3,12 @@
  * until the requested data has changed since that index. Each response reflects all changes up to
  * the revision in its own index header.
  */
-import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import type { Principal } from '../../api/member-fanout.js';
+import type { CatalogReader, CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import type { Time } from '../../lib/environment.js';
 import { extractHost, formatHostPort } from '../../lib/net/address.js';
-import type {
-  CompatDeps,
-  CompatRequest,
-  CompatResponse,
-  CompatRoute,
-} from '../http-common/compat-api.js';
-import { withConsistency } from './consistency.js';
+import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
+import { toLeaderHeaders } from './consistency.js';
 import { rejectFilter } from './filter/filter.js';
 import {
   CATALOG_ENTRY_SELECTORS,
@@ -42,6 +38,22 @@ import {
 /** Consul's server RPC port. Clients only display it and never connect to it. */
 const SERVER_PORT = 8300;
 
+export interface CatalogDeps {
+  readonly time: Time;
+  readonly catalogCache: CatalogReader<Principal> & {
+    resolveServiceName(name: string, principal: Principal): Promise<string>;
+  };
+}
+
+/** The parts of the routes that differ between a member and an agent. */
+export interface ClusterAccess<Deps> {
+  /** Wraps a handler so that it applies `?consistent` and sets the leader headers. */
+  withConsistency(handle: Handler<Deps>): Handler<Deps>;
+  /** Returns the leader's address, or undefined while there is no leader. */
+  getLeader(deps: Deps): Promise<string | undefined>;
+  getPeers(deps: Deps): Promise<readonly string[]>;
+}
+
 export const JSON_TYPE = { 'content-type': 'application/json' };
 
 export function jsonResponse(value: unknown): CompatResponse {
@@ -50,7 +62,7 @@ export function jsonResponse(value: unknown): CompatResponse {
 
 async function readService(
   request: CompatRequest,
-  { catalogCache }: CompatDeps,
+  { catalogCache }: CatalogDeps,
 ): Promise<ServiceState> {
   const [principal, wait] = [toPrincipal(request), parseWaitOptions(request.query, Math.random())];
   const name = await catalogCache.resolveServiceName(request.pathParams.name!, principal);
@@ -62,7 +74,7 @@ async function readService(
 
 async function readCatalog(
   request: CompatRequest,
-  { catalogCache }: CompatDeps,
+  { catalogCache }: CatalogDeps,
 ): Promise<CatalogState> {
   const [principal, wait] = [toPrincipal(request), parseWaitOptions(request.query, Math.random())];
   if (wait === undefined) return catalogCache.readAll(principal);
@@ -71,23 +83,26 @@ async function readCatalog(
   );
 }
 
-type Handler = CompatRoute['handle'];
+type Handler<Deps = CatalogDeps> = CompatRoute<Deps>['handle'];
 
 /**
  * Creates the handler of a list endpoint. The query is parsed first, so that an invalid one fails
  * without waiting for a change.
  */
-function createListHandler<State extends { readonly lastChangeRevision: number }, Query>(
+function createListHandler<State extends ServiceState | CatalogState, Query>(
   parse: (request: CompatRequest) => Query,
-  read: (request: CompatRequest, deps: CompatDeps) => Promise<State>,
+  read: (request: CompatRequest, deps: CatalogDeps) => Promise<State>,
   encode: (state: State, query: Query, time: Time) => Promise<Buffer>,
 ): Handler {
-  return withConsistency(async (request, deps) => {
+  return async (request, deps) => {
     const query = parse(request);
     const state = await read(request, deps);
-    const headers = { 'x-consul-index': String(state.lastChangeRevision), ...JSON_TYPE };
+    const { lastChangeRevision, staleMs } = state;
+    const headers = { 'x-consul-index': String(lastChangeRevision), ...JSON_TYPE };
+    if (staleMs !== undefined)
+      Object.assign(headers, toLeaderHeaders({ isKnown: false, ageMs: staleMs }));
     return { headers, body: await encode(state, query, deps.time) };
-  });
+  };
 }
 
 function createInstancesHandler(endpoint: Endpoint, selectors: FieldType): Handler {
@@ -150,34 +165,32 @@ function toServerAddress(peerAddress: string): string {
   return formatHostPort(extractHost(peerAddress), SERVER_PORT);
 }
 
-/** Returns the leader's address, or an empty string while there is no leader. */
-function getLeader({ service }: CompatDeps): string {
-  const { leader: name } = service.status();
-  const leaderMember = service.members().find(({ status }) => status.name === name);
-  return leaderMember === undefined ? '' : toServerAddress(leaderMember.status.peerAddress);
-}
-
-function getPeers({ service }: CompatDeps): readonly string[] {
-  return service.members().map(({ status }) => toServerAddress(status.peerAddress));
-}
-
-function createStatusRoute(path: string, read: (deps: CompatDeps) => unknown): CompatRoute {
-  const handle: Handler = ({ query }, deps) => {
+function createStatusRoute<Deps>(path: string, read: (deps: Deps) => unknown): CompatRoute<Deps> {
+  const handle: Handler<Deps> = async ({ query }, deps) => {
     rejectFilter(query);
-    return jsonResponse(read(deps));
+    return jsonResponse(await read(deps));
   };
   return { verb: 'GET', path, handle };
 }
 
-export const CATALOG_ROUTES: readonly CompatRoute[] = [
-  ...Object.entries(LIST_HANDLERS).map(([path, handle]) => ({
-    verb: 'GET' as const,
-    path,
-    handle,
-  })),
-  // The datacenter list and leader status endpoints are public, because Consul requires no token
-  // for them and clients send none. The list of members needs a role, as in the native API.
-  { ...createStatusRoute('/v1/catalog/datacenters', () => [DATACENTER]), isPublic: true },
-  { ...createStatusRoute('/v1/status/leader', getLeader), isPublic: true },
-  createStatusRoute('/v1/status/peers', getPeers),
-];
+export function createCatalogRoutes<Deps extends CatalogDeps>(
+  cluster: ClusterAccess<Deps>,
+): readonly CompatRoute<Deps>[] {
+  const getLeader = async (deps: Deps) => {
+    const address = await cluster.getLeader(deps);
+    return address === undefined ? '' : toServerAddress(address);
+  };
+  const getPeers = async (deps: Deps) => (await cluster.getPeers(deps)).map(toServerAddress);
+  return [
+    ...Object.entries(LIST_HANDLERS).map(([path, handle]) => ({
+      verb: 'GET' as const,
+      path,
+      handle: cluster.withConsistency(handle),
+    })),
+    // The datacenter list and leader status endpoints are public, because Consul requires no token
+    // for them and clients send none. The list of members needs a role, as in the native API.
+    { ...createStatusRoute('/v1/catalog/datacenters', () => [DATACENTER]), isPublic: true },
+    { ...createStatusRoute('/v1/status/leader', getLeader), isPublic: true },
+    createStatusRoute('/v1/status/peers', getPeers),
+  ];
+}

@@ -6,7 +6,7 @@ import { ROOT } from '../../model/path.js';
 import type { Service } from '../../server/member-api.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 
-function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {
+export function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {
   if (query.has('stale') && query.has('consistent'))
     throw invalidArgument('Cannot specify ?stale with ?consistent, conflicting semantics.');
   if (query.has('consistent')) return 'consistent';

@@ -1,5 +1,6 @@
 /** Errors for the features of Consul that Rollcall does not implement, with their alternatives. */
 import { RollcallError } from '../../model/errors.js';
+import type { CompatRoute } from '../http-common/compat-api.js';
 
 const LOCK_ALTERNATIVES =
   "for locks use `rollcall lock`, the SDK (docs/guides/locks.md) or ZooKeeper's protocol (--zookeeper)";
@@ -21,3 +22,14 @@ export function createNodeCheckError(checkId: string): RollcallError {
   const text = `check "${checkId}" needs a ServiceID, because Rollcall has no checks of a whole node: add it to each service`;
   return new RollcallError('INVALID_ARGUMENT', text);
 }
+
+/** Sessions are not implemented. The error points the client to an alternative. */
+export const SESSION_ROUTES: readonly CompatRoute<unknown>[] = (['GET', 'PUT'] as const).map(
+  (verb) => ({
+    verb,
+    path: '/v1/session/*',
+    handle: () => {
+      throw createSessionsError('/v1/session');
+    },
+  }),
+);
