@@ -1,0 +1,253 @@
+/**
+ * The catalog that the agent's local APIs read. All local clients share one subscription for each
+ * service, which uses the agent's token. A client's own token is authorized by the cluster.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { Gauge } from 'prom-client';
+import type { ViewSubscription } from '../../api/cache/materializer.js';
+import type { Principal } from '../../api/member-fanout.js';
+import type {
+  CatalogReader,
+  CatalogState,
+  CatalogWaitOptions,
+  ServiceState,
+} from '../../catalog/catalog-reader.js';
+import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
+import type { Cancel } from '../../lib/environment.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { validateName } from '../../model/path.js';
+import type { AgentContext } from '../context.js';
+import type { LocalIdentities } from '../local-instances.js';
+import { CatalogSubscription } from './catalog-subscription.js';
+import { type Lease, Pool } from './pool.js';
+import { ServiceSubscription } from './service-subscription.js';
+import { createClosedError, type SharedView } from './shared-view.js';
+import { TokenAuthorizer } from './token-authorizer.js';
+import { CatalogViewReader, type ReaderOptions, ViewReader } from './view-reader.js';
+
+const SUBSCRIPTIONS_MAX = 2_048;
+/** Each token has its own connection to the cluster. */
+const TOKENS_MAX = 128;
+const SWEEP_INTERVAL_MS = 60_000;
+/** A subscription or an authorization is released after this time without a reader. */
+const IDLE_MS = 3_600_000;
+/** How long the list of service names is reused, and how long a request for it may take. */
+const NAMES_TTL_MS = 1_000;
+
+export class AgentCatalog implements CatalogReader<Principal> {
+  readonly #context: AgentContext;
+  readonly #identities: LocalIdentities;
+  readonly #services: Pool<ServiceSubscription>;
+  readonly #catalog: Pool<CatalogSubscription>;
+  readonly #authorizers: Pool<TokenAuthorizer>;
+  readonly #stopSweeping: Cancel;
+  #names: ReadonlySet<string> | undefined;
+  #namesRequest: { readonly result: Promise<ReadonlySet<string>>; expiresAtMs: number } | undefined;
+  #isClosed = false;
+
+  constructor(context: AgentContext, identities: LocalIdentities) {
+    const { time, metrics } = context;
+    this.#context = context;
+    this.#identities = identities;
+    this.#services = new Pool({ time, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
+    this.#catalog = new Pool({ time, sizeMax: 1, name: 'catalog subscriptions' });
+    this.#authorizers = new Pool({ time, sizeMax: TOKENS_MAX, name: 'tokens' });
+    this.#stopSweeping = time.every(SWEEP_INTERVAL_MS, () => this.#sweep());
+    const gauge: Gauge = new Gauge({
+      name: 'rollcall_agent_subscriptions',
+      help: 'Services that the local APIs subscribe to, by whether their list is live or stale.',
+      labelNames: ['state'],
+      registers: [metrics],
+      collect: () => {
+        const live = [...this.#services].filter(({ isCurrent }) => isCurrent).length;
+        gauge.set({ state: 'live' }, live);
+        gauge.set({ state: 'stale' }, this.#services.size - live);
+      },
+    });
+  }
+
+  async read(service: string, principal: Principal): Promise<ServiceState> {
+    return readOnce(this.#openService(service, principal));
+  }
+
+  async waitForChange(
+    service: string,
+    principal: Principal,
+    wait: CatalogWaitOptions,
+  ): Promise<ServiceState> {
+    return readOnce(this.#openService(service, principal), wait);
+  }
+
+  async readAll(principal: Principal): Promise<CatalogState> {
+    return readOnce(this.#openCatalog(principal));
+  }
+
+  async waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
+    return readOnce(this.#openCatalog(principal), wait);
+  }
+
+  /**
+   * Watches a service. `onChange` is called whenever the state, its staleness or the client's
+   * authorization may have changed. `getState` is authorized only after `ready` has resolved.
+   */
+  watch(
+    service: string,
+    principal: Principal,
+    onChange: () => void,
+  ): ViewSubscription<ServiceState> {
+    return this.#openService(service, principal, onChange);
+  }
+
+  /** Returns the spelling under which a service is registered, for case-insensitive protocols. */
+  async resolveServiceName(name: string, principal: Principal): Promise<string> {
+    requireServiceName(name);
+    if (this.#services.peek(name)?.hasInstances) return name;
+    const lowerCaseName = name.toLowerCase();
+    const names = await this.readServiceNames().catch(() => undefined);
+    if (names?.has(name)) return name;
+    const subscribed = [...this.#services].filter(({ hasInstances }) => hasInstances);
+    const spelling = [...(names ?? []), ...subscribed.map(({ service }) => service)].find(
+      (candidate) => candidate.toLowerCase() === lowerCaseName,
+    );
+    if (spelling !== undefined || names !== undefined || name === lowerCaseName)
+      return spelling ?? name;
+    // The disk cache cannot list its services, so try the two likely spellings.
+    return this.read(name, principal).then(
+      () => name,
+      () => lowerCaseName,
+    );
+  }
+
+  /**
+   * Returns the names of the services that the agent's token can list: the same object until they
+   * change, and the last known ones while the cluster is down. Rejects if none are known.
+   */
+  readServiceNames(): Promise<ReadonlySet<string>> {
+    const { time } = this.#context;
+    if (this.#namesRequest === undefined || time.nowMs() >= this.#namesRequest.expiresAtMs) {
+      const result = this.#fetchNames().finally(() => {
+        request.expiresAtMs = time.nowMs() + NAMES_TTL_MS;
+      });
+      const request = { result, expiresAtMs: Number.POSITIVE_INFINITY };
+      this.#namesRequest = request;
+    }
+    return this.#namesRequest.result;
+  }
+
+  /** Returns the age of the newest data while the cluster is unreachable or has no leader. */
+  getStaleAgeMs(): number | undefined {
+    if (!this.#isOutage()) return undefined;
+    return Math.min(...[...this.#getViews()].map(({ staleMs }) => staleMs ?? 0));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#stopSweeping();
+    for (const pool of [this.#services, this.#catalog, this.#authorizers]) pool.close();
+  }
+
+  async #fetchNames(): Promise<ReadonlySet<string>> {
+    try {
+      if (this.#isOutage()) throw new RollcallError('UNAVAILABLE', 'the cluster is unreachable');
+      const services = await this.#context.client.services({ timeoutMs: NAMES_TTL_MS });
+      const names = new Set(services.map(({ service }) => service));
+      if (this.#names === undefined || !isDeepStrictEqual(this.#names, names)) this.#names = names;
+    } catch (cause) {
+      const text = `the agent cannot list the services: ${(cause as Error).message}`;
+      if (this.#names === undefined) throw new RollcallError('UNAVAILABLE', text, { cause });
+    }
+    return this.#names;
+  }
+
+  *#getViews(): Generator<SharedView<object>> {
+    yield* this.#services;
+    yield* this.#catalog;
+  }
+
+  readonly #isOutage = (): boolean => {
+    let isOutage = false;
+    for (const view of this.#getViews()) {
+      if (view.isCurrent) return false;
+      isOutage ||= view.isDisconnected;
+    }
+    return isOutage;
+  };
+
+  #openService(service: string, principal: Principal, onChange?: () => void) {
+    requireServiceName(service);
+    const options = this.#acquire(principal, () =>
+      this.#services.acquire(service, () =>
+        new ServiceSubscription(this.#context, service).start(),
+      ),
+    );
+    return new ViewReader<ServiceState>({ ...options, path: servicePath(service), onChange });
+  }
+
+  #openCatalog(principal: Principal): CatalogViewReader {
+    const options = this.#acquire(principal, () =>
+      this.#catalog.acquire('', () => new CatalogSubscription(this.#context).start()),
+    );
+    return new CatalogViewReader({ ...options, path: SERVICES_ROOT });
+  }
+
+  #acquire<State extends object>(
+    principal: Principal,
+    acquireView: () => Lease<SharedView<State>>,
+  ): Omit<ReaderOptions<State>, 'path'> {
+    if (this.#isClosed) throw createClosedError();
+    if (principal.namespace) {
+      const text = `the agent serves only its own namespace: omit the namespace "${principal.namespace}", or send the request to a member`;
+      throw new RollcallError('UNIMPLEMENTED', text);
+    }
+    const view = acquireView();
+    try {
+      const authorizer = this.#acquireAuthorizer(principal);
+      return { time: this.#context.time, view, authorizer, isOutage: this.#isOutage };
+    } catch (error) {
+      view.release();
+      throw error;
+    }
+  }
+
+  #acquireAuthorizer({ identities }: Principal): Lease<TokenAuthorizer> | undefined {
+    const identity = identities.find((candidate) => candidate.startsWith('token:'));
+    if (identity === undefined) return undefined;
+    return this.#authorizers.acquire(identity, () => {
+      const token = this.#identities.getToken(identity);
+      if (token !== undefined) return new TokenAuthorizer(this.#context, token);
+      throw new RollcallError(
+        'UNAUTHENTICATED',
+        'the agent no longer has the token: send it again',
+      );
+    });
+  }
+
+  #sweep(): void {
+    this.#services.sweep(IDLE_MS);
+    this.#catalog.sweep(IDLE_MS);
+    this.#authorizers.sweep(IDLE_MS);
+    for (const authorizer of this.#authorizers) authorizer.sweep(IDLE_MS);
+  }
+}
+
+function requireServiceName(service: string): void {
+  const validationError = validateName(service);
+  if (validationError !== undefined) throw invalidArgument(`service: ${validationError}`);
+}
+
+async function readOnce<State extends { readonly lastChangeRevision: number }>(
+  reader: ViewReader<State>,
+  wait?: CatalogWaitOptions,
+): Promise<State> {
+  try {
+    await reader.ready();
+    if (wait !== undefined) {
+      await reader.waitForChange(wait);
+      // A service that has appeared in the meantime needs its own authorization.
+      await reader.ready();
+    }
+    return reader.getState();
+  } finally {
+    reader.stop();
+  }
+}

@@ -1,0 +1,111 @@
+/** The shared view of one service, over the SDK's discovery view and its disk cache. */
+import { isDeepStrictEqual } from 'node:util';
+import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
+import type { Discovery, InstanceSet } from '../../client/index.js';
+import type { RollcallError } from '../../model/errors.js';
+import type { AgentContext } from '../context.js';
+import { SharedView } from './shared-view.js';
+
+export class ServiceSubscription extends SharedView<ServiceState> {
+  readonly service: string;
+  readonly #client: AgentContext['client'];
+  #discovery: Discovery | undefined;
+
+  constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>, service: string) {
+    super(time, `the service "${service}"`);
+    this.service = service;
+    this.#client = client;
+  }
+
+  get hasInstances(): boolean {
+    return this.state !== undefined && this.state.instances.length > 0;
+  }
+
+  get staleMs(): number | undefined {
+    const state = this.#discovery?.state;
+    if (state === 'LIVE' || state === 'CONFIRMED_EMPTY') return undefined;
+    return Math.round(this.#discovery?.ageMs ?? 0);
+  }
+
+  protected subscribe(): void {
+    const discovery = this.#client.discover(this.service);
+    this.#discovery = discovery;
+    discovery.subscribe((instanceSet) => {
+      if (this.#discovery === discovery) this.#onUpdate(discovery, instanceSet);
+    });
+  }
+
+  protected unsubscribe(): void {
+    const discovery = this.#discovery;
+    this.#discovery = undefined;
+    void discovery?.close();
+  }
+
+  #onUpdate(discovery: Discovery, instanceSet: InstanceSet): void {
+    const { state, instances, error } = instanceSet;
+    if (state === 'CLOSED') {
+      // A closed view reports its failure only through `ready`.
+      discovery.ready({ min: 0 }).catch((failure: RollcallError) => this.end(failure));
+      return;
+    }
+    this.error = error;
+    // A member that has just started has no instances either, so the first list may be empty only
+    // if a quorum has confirmed it.
+    const isKnown = instances.length > 0 || state === 'CONFIRMED_EMPTY' || this.state !== undefined;
+    if (state !== 'PENDING' && isKnown)
+      this.state = toNextState(this.state, instanceSet, discovery.settings ?? UNSET_SETTINGS);
+    this.notify();
+  }
+}
+
+/** Returns `previous` if nothing has changed, so that blocking queries keep waiting. */
+function toNextState(
+  previous: ServiceState | undefined,
+  { instances, revision, clusterEpoch = '' }: InstanceSet,
+  settings: ServiceState['settings'],
+): ServiceState {
+  const isSameEpoch = previous?.clusterEpoch === clusterEpoch;
+  if (
+    isSameEpoch &&
+    isDeepStrictEqual(previous.settings, settings) &&
+    isDeepStrictEqual(previous.instances, instances)
+  )
+    return previous;
+  const after = previous?.lastChangeRevision ?? 0;
+  // The list can change without a new revision, as when the one from before a restore expires.
+  const isRepeated = isSameEpoch ? revision <= after : revision === after;
+  const lastChangeRevision = isRepeated ? after + 1 : Math.max(revision, 1);
+  const previousInstances = isSameEpoch ? previous.instances : undefined;
+  return {
+    // Responses are cached by the identity of the list, and also depend on the settings.
+    instances: [...instances],
+    settings,
+    revision: lastChangeRevision,
+    lastChangeRevision,
+    clusterEpoch,
+    since: createChangeLookup({ after, previousInstances }, { instances, lastChangeRevision }),
+  };
+}
+
+/** Only the last change is retained. A client that is further behind gets the full list. */
+function createChangeLookup(
+  {
+    after,
+    previousInstances,
+  }: { readonly after: number; readonly previousInstances: ServiceState['instances'] | undefined },
+  { instances, lastChangeRevision }: Pick<ServiceState, 'instances' | 'lastChangeRevision'>,
+): ServiceState['since'] {
+  let changes: readonly InstanceChange[] | undefined;
+  return (revision) => {
+    if (revision === lastChangeRevision) return [];
+    if (revision !== after || previousInstances === undefined) return undefined;
+    if (changes === undefined) {
+      const view = new ServiceView();
+      view.replaceWith({ instances: previousInstances, revision: after });
+      changes = view.replaceWith({ instances, revision: lastChangeRevision });
+    }
+    return changes;
+  };
+}

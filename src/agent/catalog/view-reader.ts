@@ -1,0 +1,152 @@
+/** One client's use of a shared view, with the authorization of its token. */
+import type { ViewSubscription } from '../../api/cache/materializer.js';
+import type { CatalogState, CatalogWaitOptions } from '../../catalog/catalog-reader.js';
+import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
+import type { Time } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Lease } from './pool.js';
+import type { SharedView } from './shared-view.js';
+import type { Grant, TokenAuthorizer } from './token-authorizer.js';
+
+const AUTHORIZATION_TIMEOUT_MS = 5_000;
+
+export interface ReaderOptions<State extends object> {
+  readonly time: Time;
+  readonly view: Lease<SharedView<State>>;
+  /** Undefined for a client without a token. */
+  readonly authorizer: Lease<TokenAuthorizer> | undefined;
+  /** The node that the client must be allowed to read. */
+  readonly path: string;
+  readonly isOutage: () => boolean;
+  readonly onChange?: (() => void) | undefined;
+}
+
+export class ViewReader<State extends { readonly lastChangeRevision: number }>
+  implements ViewSubscription<State>
+{
+  protected readonly view: SharedView<State>;
+  readonly #options: ReaderOptions<State>;
+  readonly #grants = new Map<string, Lease<Grant>>();
+  readonly #waiters = new Set<() => void>();
+  readonly #onChange = (): void => {
+    for (const waiter of [...this.#waiters]) waiter();
+    this.#options.onChange?.();
+  };
+
+  constructor(options: ReaderOptions<State>) {
+    this.#options = options;
+    this.view = options.view.resource;
+    this.view.restartIfEnded();
+    this.view.listeners.add(this.#onChange);
+    try {
+      this.requestGrant(options.path);
+    } catch (error) {
+      this.stop();
+      throw error;
+    }
+  }
+
+  async ready(): Promise<void> {
+    await this.#waitUntil(() => this.view.isReady(this.#options.isOutage));
+    await this.awaitGrants();
+  }
+
+  getState(): State {
+    const denial = this.getDenial(this.#options.path);
+    if (denial !== undefined) throw denial;
+    return this.view.getState();
+  }
+
+  /** Resolves when the state differs from the client's, reads fail, or the wait ends. */
+  async waitForChange({ after, waitMs, signal }: CatalogWaitOptions): Promise<void> {
+    const hasChanged = () => {
+      try {
+        return this.getState().lastChangeRevision !== after;
+      } catch {
+        return true;
+      }
+    };
+    await this.#waitUntil(hasChanged, waitMs, signal);
+  }
+
+  stop(): void {
+    this.view.listeners.delete(this.#onChange);
+    for (const { resource, release } of this.#grants.values()) {
+      resource.listeners.delete(this.#onChange);
+      release();
+    }
+    this.#options.authorizer?.release();
+    this.#options.view.release();
+  }
+
+  protected requestGrant(path: string): void {
+    const { authorizer } = this.#options;
+    if (authorizer === undefined || this.#grants.has(path)) return;
+    const lease = authorizer.resource.acquire(path);
+    lease.resource.listeners.add(this.#onChange);
+    this.#grants.set(path, lease);
+  }
+
+  protected getDenial(path: string): RollcallError | undefined {
+    return this.#grants.get(path)?.resource.denial;
+  }
+
+  protected isGranted(path: string): boolean {
+    return this.#grants.has(path) && this.getDenial(path) === undefined;
+  }
+
+  /**
+   * Waits for the cluster's decisions. While the cluster is unreachable, a token that it has not
+   * rejected reads what a client without a token may read.
+   */
+  protected async awaitGrants(): Promise<void> {
+    const isDecided = () =>
+      [...this.#grants.values()].every(({ resource }) => !resource.isPending) ||
+      !this.view.isCurrent;
+    await this.#waitUntil(isDecided, AUTHORIZATION_TIMEOUT_MS);
+    if (isDecided()) return;
+    const text = `the cluster did not authorize the token within ${AUTHORIZATION_TIMEOUT_MS} ms: retry`;
+    throw new RollcallError('UNAVAILABLE', text);
+  }
+
+  async #waitUntil(isDone: () => boolean, waitMs?: number, signal?: AbortSignal): Promise<void> {
+    if (isDone() || signal?.aborted) return;
+    let finish = (): void => {};
+    const promise = new Promise<void>((resolve) => {
+      finish = () => resolve();
+    });
+    const waiter = () => isDone() && finish();
+    const cancelTimer = waitMs === undefined ? undefined : this.#options.time.after(waitMs, finish);
+    this.#waiters.add(waiter);
+    signal?.addEventListener('abort', finish);
+    await promise;
+    cancelTimer?.();
+    this.#waiters.delete(waiter);
+    signal?.removeEventListener('abort', finish);
+  }
+}
+
+/** Reads all services. A token that may not read all of them is authorized for each. */
+export class CatalogViewReader extends ViewReader<CatalogState> {
+  override async ready(): Promise<void> {
+    await super.ready();
+    if (!this.#isRestricted) return;
+    for (const name of this.view.getState().services.keys()) this.requestGrant(servicePath(name));
+    await this.awaitGrants();
+  }
+
+  override getState(): CatalogState {
+    if (!this.#isRestricted) return super.getState();
+    const state = this.view.getState();
+    const services = new Map(
+      [...state.services].filter(([name]) => this.isGranted(servicePath(name))),
+    );
+    // An empty list would suggest that the services are gone.
+    if (services.size === 0 && state.services.size > 0) throw this.getDenial(SERVICES_ROOT);
+    return { ...state, services };
+  }
+
+  get #isRestricted(): boolean {
+    return this.getDenial(SERVICES_ROOT)?.code === 'DENIED';
+  }
+}
