@@ -1,0 +1,46 @@
+/** The cluster as Consul's routes see it on the agent: its leader, members and consistency modes. */
+import { RollcallError } from '../../model/errors.js';
+import type { CatalogDeps, ClusterAccess } from '../../protocols/consul/catalog-endpoints.js';
+import { parseConsistency, toLeaderHeaders } from '../../protocols/consul/consistency.js';
+import type { AgentCatalog } from '../catalog/agent-catalog.js';
+import type { AgentContext } from '../context.js';
+
+const CLUSTER_TIMEOUT_MS = 3_000;
+const CURRENT_HEADERS = toLeaderHeaders({ isKnown: true, ageMs: 0 });
+
+export function createClusterAccess(
+  { client }: AgentContext,
+  catalog: AgentCatalog,
+): ClusterAccess<CatalogDeps> {
+  const options = { timeoutMs: CLUSTER_TIMEOUT_MS };
+  // The SDK delivers the earlier events of all subscriptions before the response to a read.
+  const confirmLeader = (service: string | undefined) =>
+    service === undefined
+      ? client.services(options)
+      : client.instances(service, options);
+  return {
+    withConsistency: (handle) => async (request, deps) => {
+      const isConsistent = parseConsistency(request.query) === 'consistent';
+      if (isConsistent) await confirmLeader(request.pathParams.name);
+      const response = await handle(request, deps);
+      // The leader may have been lost while a blocking query waited.
+      if (isConsistent && request.query.has('index')) await confirmLeader(request.pathParams.name);
+      const headers = { ...CURRENT_HEADERS, ...response.headers };
+      if (isConsistent && headers['x-consul-knownleader'] !== 'true')
+        throw new RollcallError(
+          'UNAVAILABLE',
+          "the agent's data is stale: retry, or omit ?consistent",
+        );
+      return { ...response, headers };
+    },
+    getLeader: async () => {
+      if (catalog.getStaleAgeMs() !== undefined) return undefined;
+      const [{ leader }, members] = await Promise.all([
+        client.status(options),
+        client.members(options),
+      ]);
+      return members.find(({ name }) => name === leader)?.address;
+    },
+    getPeers: async () => (await client.members(options)).map(({ address }) => address),
+  };
+}

@@ -1,0 +1,88 @@
+/** Consul's HTTP API on the agent. The member's routes run over the agent's catalog. */
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import { extractHost, isLoopback } from '../../lib/net/address.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { type CatalogDeps, createCatalogRoutes } from '../../protocols/consul/catalog-endpoints.js';
+import { CONSUL_PROTOCOL } from '../../protocols/consul/protocol.js';
+import { SESSION_ROUTES } from '../../protocols/consul/unsupported.js';
+import type { CompatRoute } from '../../protocols/http-common/compat-api.js';
+import {
+  type CompatBackend,
+  startCompatListener,
+} from '../../protocols/http-common/compat-listener.js';
+import { HostCheck } from '../../protocols/http-common/host-check.js';
+import { ConnectionLimiter } from '../../server/connection-limiter.js';
+import type { AgentCatalog } from '../catalog/agent-catalog.js';
+import type { AgentContext, Listener } from '../context.js';
+import type { LocalIdentities, LocalInstances } from '../local-instances.js';
+import { createClusterAccess } from './consul-cluster.js';
+
+export interface ConsulApiOptions {
+  /** A loopback address, as HOST:PORT. */
+  readonly listen: string;
+  readonly catalog: AgentCatalog;
+  readonly instances: LocalInstances;
+  readonly identities: LocalIdentities;
+}
+
+const BEARER_PATTERN = /^bearer +(\S+)$/i;
+
+/** The routes that only a member serves, because they read or write its tree directly. */
+const MEMBER_ROUTES: readonly CompatRoute<unknown>[] = (
+  [
+    ['GET', '/v1/kv/*'],
+    ['PUT', '/v1/kv/*'],
+    ['DELETE', '/v1/kv/*'],
+    ['PUT', '/v1/txn'],
+    ['PUT', '/v1/catalog/register'],
+    ['PUT', '/v1/catalog/deregister'],
+  ] as const
+).map(([verb, path]) => ({
+  verb,
+  path,
+  handle: () => {
+    const text = `${verb} ${path.replace('/*', '')} is not served by the agent: send it to the Consul port of a member (rollcall serve --consul)`;
+    throw new RollcallError('UNIMPLEMENTED', text);
+  },
+}));
+
+export async function startConsulApi(
+  context: AgentContext,
+  options: ConsulApiOptions,
+): Promise<Listener> {
+  if (!isLoopback(extractHost(options.listen)))
+    throw invalidArgument(`cannot listen on ${options.listen}: use a loopback address`);
+  return startCompatListener(createBackend(context, options), {
+    ...CONSUL_PROTOCOL,
+    routes: [
+      ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
+      ...MEMBER_ROUTES,
+      ...SESSION_ROUTES,
+    ],
+  });
+}
+
+function createBackend(
+  { logger, time }: AgentContext,
+  { listen, catalog, identities }: ConsulApiOptions,
+): CompatBackend<CatalogDeps> {
+  const hostCheck = new HostCheck({ service: { members: () => [] }, logger, time });
+  return {
+    listen,
+    logger,
+    time,
+    service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+    metrics: { request: () => {}, plaintext: () => {} },
+    deps: { time, catalogCache: catalog },
+    // A token does not exempt a request from the check, because it has not been verified yet.
+    hostCheck: { validate: (request) => hostCheck.validate(request, []) },
+    authenticate: async (authorization) => {
+      const token = BEARER_PATTERN.exec(authorization)?.[1];
+      if (token !== undefined) return identities.identify(token);
+      throw new RollcallError('UNAUTHENTICATED', 'authorization must be "Bearer TOKEN"');
+    },
+    // The catalog and the registry authorize each operation.
+    authorize: async () => {},
+    onFault: createFaultHandler(logger),
+  };
+}
