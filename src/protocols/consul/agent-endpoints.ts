@@ -7,8 +7,8 @@ import { truncateOutput } from '../../health/check-output.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import { CHECK_STATUSES, type CheckStatus } from '../../model/health-check.js';
 import type { CompatRequest, CompatRoute } from '../http-common/compat-api.js';
-import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
-import { CHECK_FIELDS, parseCheck } from './check-parser.js';
+import { type Agent, type AgentEndpoint, type AgentSettings, toMemberRoute } from './agent.js';
+import { CHECK_FIELDS, type ProbeContext, parseCheck } from './check-parser.js';
 import { parseBoolean } from './filter/filter.js';
 import { CONSUL_CHECK_UPDATE_BYTES_MAX } from './limits.js';
 import {
@@ -20,28 +20,25 @@ import {
 import { fields, parseBody, TEXT } from './request-body.js';
 import { createNodeCheckError } from './unsupported.js';
 
-type Handler = (request: CompatRequest, agent: Agent, settings: AgentSettings) => Promise<void>;
+type Handler = (request: CompatRequest, agent: Agent, context: ProbeContext) => Promise<void>;
 
 const AGENT_CHECK = fields({ ...CHECK_FIELDS, ...TENANCY_FIELDS, ID: TEXT, ServiceID: TEXT });
 const CHECK_UPDATE = fields({ Status: TEXT, Output: TEXT });
 
-const registerService: Handler = async (request, agent, { allowlist }) => {
+const registerService: Handler = async (request, agent, context) => {
   const body = parseBody(AGENT_SERVICE, await request.text());
   agent.requireNamespace(body);
   const service = parseService(body, agent.machine);
-  const checks = parseServiceChecks(body, { allowlist, machineAddress: agent.machine.address });
+  const checks = parseServiceChecks(body, context);
   const replaceParam = request.query.get('replace-existing-checks');
   await agent.register(service, checks, replaceParam === '' || replaceParam === 'true');
 };
 
-const registerCheck: Handler = async (request, agent, { allowlist }) => {
+const registerCheck: Handler = async (request, agent, context) => {
   const body = parseBody(AGENT_CHECK, await request.text());
   agent.requireNamespace(body);
   if (body.Name === '') throw invalidArgument('Missing check name');
-  const check = parseCheck(
-    { ...body, CheckID: body.ID || body.CheckID || body.Name },
-    { allowlist, machineAddress: agent.machine.address },
-  );
+  const check = parseCheck({ ...body, CheckID: body.ID || body.CheckID || body.Name }, context);
   if (body.ServiceID === '') throw createNodeCheckError(check.id);
   const instance = await agent.findService(body.ServiceID);
   if (instance === undefined)
@@ -122,13 +119,17 @@ const HANDLERS: Readonly<Record<string, Handler>> = {
   'check/update/:id{.+}': updateCheck,
 };
 
-export function agentWriteRoutes(settings: AgentSettings): readonly CompatRoute[] {
-  return Object.entries(HANDLERS).map(([path, handler]) => ({
+export const AGENT_WRITE_ENDPOINTS: readonly AgentEndpoint[] = Object.entries(HANDLERS).map(
+  ([path, handler]) => ({
     verb: 'PUT',
     path: `/v1/agent/${path}`,
-    handle: async (request, deps) => {
-      await handler(request, getLocalAgent(request, deps, settings), settings);
+    handle: async (request, agent, { probeContext }) => {
+      await handler(request, agent, probeContext);
       return {};
     },
-  }));
+  }),
+);
+
+export function agentWriteRoutes(settings: AgentSettings): readonly CompatRoute[] {
+  return AGENT_WRITE_ENDPOINTS.map((endpoint) => toMemberRoute(endpoint, settings));
 }

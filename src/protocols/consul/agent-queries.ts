@@ -3,6 +3,7 @@
  * were registered, regardless of routing, and the members of the cluster.
  */
 import { createHash } from 'node:crypto';
+import type { Time } from '../../lib/environment.js';
 import { extractHost, parseHostPort } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
@@ -15,7 +16,7 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { encodeInSlices } from '../http-common/response-body-cache.js';
-import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
+import { type AgentEndpoint, type AgentSettings, getLocalAgent, toMemberRoute } from './agent.js';
 import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
 import { toAgentChecks, toNodeMaintenanceCheck } from './check-entries.js';
 import { type Filter, parseFilter, rejectFilter } from './filter/filter.js';
@@ -29,7 +30,7 @@ const CONSUL_VERSION = '1.7.3';
 const MEMBER_STATUS = { alive: 1, failed: 4 };
 const HTTP_STATUS_BY_HEALTH = { passing: 200, warning: 429, critical: 503, maintenance: 503 };
 
-type Handler = (request: CompatRequest, agent: Agent, deps: CompatDeps) => Promise<CompatResponse>;
+type Handler = AgentEndpoint['handle'];
 
 function toAgentService(instance: Instance) {
   const { CreateIndex: _create, ModifyIndex: _modify, ...service } = toConsulService(instance);
@@ -49,9 +50,10 @@ const listServices: Handler = async ({ query }, agent, { time }) => {
 const listChecks: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, CHECK_SELECTORS);
   const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
+  const { isLocal, host, address } = agent.machine;
   const checks = [
     ...instances.flatMap(toAgentChecks),
-    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(agent.machine.address, reason)]),
+    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(isLocal ? host : address, reason)]),
   ];
   const body = await encodeInSlices(
     serializeMap(checks, filter, ({ CheckID }) => CheckID),
@@ -144,12 +146,30 @@ const getHealthByName: Handler = async (request, agent) => {
   });
 };
 
-function toMember({ name, clientAddress, peerAddress }: MemberStatus, isReachable: boolean) {
+/** A member of the cluster or an agent, as a member of Consul's gossip pool. */
+export interface PoolMember {
+  readonly name: string;
+  readonly address: string;
+  readonly port: number;
+  readonly isServer: boolean;
+  readonly isReachable: boolean;
+}
+
+/** The process that responds, and the members that it knows. */
+export interface SelfStatus {
+  readonly self: PoolMember;
+  readonly members: readonly PoolMember[];
+  readonly version: string;
+  readonly isLeader: boolean;
+}
+
+function toMember({ name, address, port, isServer, isReachable }: PoolMember) {
+  const role = isServer ? 'consul' : 'node';
   return {
     Name: name,
-    Addr: extractHost(clientAddress),
-    Port: parseHostPort(peerAddress)?.port ?? 0,
-    Tags: { build: `${CONSUL_VERSION}:`, dc: DATACENTER, role: 'consul', segment: '', vsn: '2' },
+    Addr: address,
+    Port: port,
+    Tags: { build: `${CONSUL_VERSION}:`, dc: DATACENTER, role, segment: '', vsn: '2' },
     Status: isReachable ? MEMBER_STATUS.alive : MEMBER_STATUS.failed,
     ProtocolMin: 1,
     ProtocolMax: 5,
@@ -160,40 +180,68 @@ function toMember({ name, clientAddress, peerAddress }: MemberStatus, isReachabl
   };
 }
 
-const listMembers: Handler = async ({ query }, _, { service }) => {
+type SelfHandler = (request: CompatRequest, status: SelfStatus, time: Time) => CompatResponse;
+
+const listMembers: SelfHandler = ({ query }, { members }) => {
   rejectFilter(query);
-  return jsonResponse(service.members().map((view) => toMember(view.status, view.reachable)));
+  return jsonResponse(members.map(toMember));
 };
 
-const getSelf: Handler = async (_request, _agent, { service }) => {
-  const { self, leader } = service.status();
-  const revision = `rollcall-${self.version}`;
+const getSelf: SelfHandler = (_request, { self, members, version, isLeader }) => {
+  const revision = `rollcall-${version}`;
   return jsonResponse({
     Config: {
       Datacenter: DATACENTER,
       NodeName: self.name,
       Revision: revision,
-      Server: true,
+      Server: self.isServer,
       Version: CONSUL_VERSION,
     },
     DebugConfig: {},
-    Member: toMember(self, true),
+    Member: toMember(self),
     Stats: {
       build: { prerelease: '', revision, version: CONSUL_VERSION },
-      consul: { known_datacenters: '1', leader: String(leader === self.name), server: 'true' },
-      serf_lan: { members: String(service.members().length) },
+      consul: { known_datacenters: '1', leader: String(isLeader), server: String(self.isServer) },
+      serf_lan: { members: String(members.length) },
     },
     Meta: {},
   });
 };
 
 /** go-micro uses this route to find an agent that responds. It reveals nothing about the host. */
-const getHost: Handler = async (_request, _agent, { service, time }) =>
+const getHost: SelfHandler = (_request, { self }, time) =>
   jsonResponse({
-    Host: { hostname: service.status().self.name },
+    Host: { hostname: self.name },
     CollectionTime: time.wallMs() * 1e6,
     Errors: null,
   });
+
+/** The GET endpoints that describe the responding process, by path. */
+export const SELF_HANDLERS: Readonly<Record<string, SelfHandler>> = {
+  '/v1/agent/members': listMembers,
+  '/v1/agent/self': getSelf,
+  '/v1/agent/host': getHost,
+};
+
+function toPoolMember(status: MemberStatus, isReachable: boolean): PoolMember {
+  return {
+    name: status.name,
+    address: extractHost(status.clientAddress),
+    port: parseHostPort(status.peerAddress)?.port ?? 0,
+    isServer: true,
+    isReachable,
+  };
+}
+
+function getMemberStatus({ service }: CompatDeps): SelfStatus {
+  const { self, leader } = service.status();
+  return {
+    self: toPoolMember(self, true),
+    members: service.members().map(({ status, reachable }) => toPoolMember(status, reachable)),
+    version: self.version,
+    isLeader: leader === self.name,
+  };
+}
 
 const HANDLERS: Readonly<Record<string, Handler>> = {
   services: listServices,
@@ -201,15 +249,24 @@ const HANDLERS: Readonly<Record<string, Handler>> = {
   'service/:id{.+}': getService,
   'health/service/id/:id{.+}': getHealthById,
   'health/service/name/:name': getHealthByName,
-  members: listMembers,
-  self: getSelf,
-  host: getHost,
 };
 
+export const AGENT_READ_ENDPOINTS: readonly AgentEndpoint[] = Object.entries(HANDLERS).map(
+  ([path, handle]) => ({ verb: 'GET', path: `/v1/agent/${path}`, handle }),
+);
+
 export function agentReadRoutes(settings: AgentSettings): readonly CompatRoute[] {
-  return Object.entries(HANDLERS).map(([path, handler]) => ({
-    verb: 'GET',
-    path: `/v1/agent/${path}`,
-    handle: (request, deps) => handler(request, getLocalAgent(request, deps, settings), deps),
-  }));
+  const selfRoutes = Object.entries(SELF_HANDLERS).map(
+    ([path, handler]): CompatRoute => ({
+      verb: 'GET',
+      path,
+      handle: (request, deps) => {
+        // This rejects an invalid datacenter, namespace or X-Forwarded-For, as the other routes do.
+        getLocalAgent(request, deps, settings);
+        return handler(request, getMemberStatus(deps), deps.time);
+      },
+    }),
+  );
+  const routes = AGENT_READ_ENDPOINTS.map((endpoint) => toMemberRoute(endpoint, settings));
+  return [...routes, ...selfRoutes];
 }

@@ -6,13 +6,20 @@ import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
 import type { HostCaller, InstanceRef, ManagedInstances } from '../../api/managed-instances.js';
 import { resolveClientAddress } from '../../api/registration.js';
 import type { CheckAllowlist } from '../../health/allowlist.js';
+import type { Time } from '../../lib/environment.js';
 import type { IpRange } from '../../lib/net/address.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-changes.js';
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
-import type { CompatDeps, CompatRequest } from '../http-common/compat-api.js';
+import type {
+  CompatDeps,
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from '../http-common/compat-api.js';
+import type { ProbeContext } from './check-parser.js';
 import { toConsulServiceId } from './json-entries.js';
 import {
   type Candidate,
@@ -38,6 +45,29 @@ export interface AgentSettings {
   readonly allowlist: CheckAllowlist;
   /** The proxies whose X-Forwarded-For header names the client's machine. */
   readonly trustedProxies: readonly IpRange[];
+}
+
+type Instances = Pick<ManagedInstances, keyof ManagedInstances>;
+
+/** An endpoint of Consul's agent API that both the members and `rollcall agent` serve. */
+export interface AgentEndpoint extends Pick<CompatRoute, 'verb' | 'path'> {
+  readonly handle: (
+    request: CompatRequest,
+    agent: Agent,
+    deps: { readonly time: Time; readonly probeContext: ProbeContext },
+  ) => Promise<CompatResponse>;
+}
+
+/** Returns the route on which a member serves the endpoint for the client's machine. */
+export function toMemberRoute(endpoint: AgentEndpoint, settings: AgentSettings): CompatRoute {
+  return {
+    ...endpoint,
+    handle: (request, deps) => {
+      const agent = getLocalAgent(request, deps, settings);
+      const probeContext = { allowlist: settings.allowlist, machineAddress: agent.machine.address };
+      return endpoint.handle(request, agent, { time: deps.time, probeContext });
+    },
+  };
 }
 
 /** Returns the agent of the machine that sent the request. */
@@ -80,10 +110,14 @@ function inheritChecks(
 
 export class Agent {
   readonly machine: Machine;
-  readonly #instances: ManagedInstances;
+  readonly #instances: Instances;
   readonly #caller: HostCaller;
 
-  constructor(machine: Machine, request: CompatRequest, { managedInstances }: CompatDeps) {
+  constructor(
+    machine: Machine,
+    request: CompatRequest,
+    { managedInstances }: { readonly managedInstances: Instances },
+  ) {
     this.machine = machine;
     this.#instances = managedInstances;
     this.#caller = { host: machine.host, principal: toPrincipal(request), timeoutMs: 0 };
@@ -106,7 +140,10 @@ export class Agent {
     return this.#filterOwn(await this.list());
   }
 
-  #listByServiceId(serviceId: string): Promise<readonly Instance[]> {
+  async #listByServiceId(serviceId: string): Promise<readonly Instance[]> {
+    // An agent also has services from its own file format, whose catalog IDs have no such prefix.
+    if (this.machine.isLocal)
+      return (await this.list()).filter((instance) => toConsulServiceId(instance) === serviceId);
     const idPrefix = toCatalogId(serviceId, '');
     return this.#instances.find({ host: this.machine.host, idPrefix }, this.#caller);
   }

@@ -9,6 +9,7 @@ import {
   CHECK_STATUSES,
   type CheckDefinition,
   type CheckSpec,
+  type Probe,
   type ProbeTarget,
 } from '../../model/health-check.js';
 import { CHECK_OUTPUT_BYTES_MAX, CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
@@ -92,7 +93,10 @@ export const CHECK_FIELDS = {
 type Parsed<Entries extends v.ObjectEntries> = v.InferOutput<v.ObjectSchema<Entries, undefined>>;
 export type CheckFields = Parsed<typeof CHECK_FIELDS>;
 
-export interface ProbeContext {
+/** Where probes run: on the members, or (`local`) on the machine that registers the check. */
+export type ProbeContext = MemberProbeContext | 'local';
+
+interface MemberProbeContext {
   /** The address of the machine that registers the check, which replaces `localhost`. */
   readonly machineAddress: string;
   readonly allowlist: CheckAllowlist;
@@ -140,13 +144,27 @@ export function parseCheck(check: CheckFields, context: ProbeContext): CheckSpec
     throw invalidArgument('Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks');
   if (!hasTarget && check.TTL === 0)
     throw invalidArgument('Invalid check: TTL must be > 0 for TTL checks');
-  const requestedMs = check.DeregisterCriticalServiceAfter;
-  const deregisterAfterMs = requestedMs && Math.max(requestedMs, DEREGISTER_AFTER_MS_MIN);
+  const deregisterAfterMs = toDeregisterAfterMs(check);
   if (!hasTarget)
     return toCheckSpec(check, 'ttl', {
       ttlMs: requirePeriod('TTL', check.TTL),
       deregisterAfterMs: deregisterAfterMs || TTL_DEREGISTER_AFTER_MS_DEFAULT,
     });
+  const probe = { ...parseSchedule(check), target: parseTarget(check, context) };
+  return toCheckSpec(check, probe.target.kind, {
+    ttlMs: probeTtlMs(probe),
+    deregisterAfterMs,
+    probe,
+  });
+}
+
+export function toDeregisterAfterMs(check: CheckFields): number {
+  const requestedMs = check.DeregisterCriticalServiceAfter;
+  return requestedMs && Math.max(requestedMs, DEREGISTER_AFTER_MS_MIN);
+}
+
+/** Returns the interval, the timeout and the thresholds of a check that runs periodically. */
+export function parseSchedule(check: CheckFields): Omit<Probe, 'target'> {
   if (![0, check.FailuresBeforeCritical].includes(check.FailuresBeforeWarning))
     throw invalidArgument(
       `FailuresBeforeWarning must equal FailuresBeforeCritical or be unset, not ${check.FailuresBeforeWarning}`,
@@ -155,18 +173,12 @@ export function parseCheck(check: CheckFields, context: ProbeContext): CheckSpec
     throw invalidArgument(
       `Timeout must be at most ${CONSUL_CHECK_TIMEOUT_MS_MAX / 1_000}s, not ${check.Timeout / 1_000}s`,
     );
-  const probe = {
+  return {
     intervalMs: requirePeriod('Interval', check.Interval),
     timeoutMs: check.Timeout || TIMEOUT_MS_DEFAULT,
     successesBeforePassing: check.SuccessBeforePassing || 1,
     failuresBeforeCritical: check.FailuresBeforeCritical || 1,
-    target: parseTarget(check, context),
   };
-  return toCheckSpec(check, probe.target.kind, {
-    ttlMs: probeTtlMs(probe),
-    deregisterAfterMs,
-    probe,
-  });
 }
 
 function requirePeriod(name: string, ms: number): number {
@@ -179,7 +191,7 @@ function requirePeriod(name: string, ms: number): number {
 
 /** Of several targets, Consul uses the first in the order HTTP, TCP, GRPC. Kitex relies on that. */
 function parseTarget(check: CheckFields, context: ProbeContext): ProbeTarget {
-  if (context.allowlist.isEmpty)
+  if (context !== 'local' && context.allowlist.isEmpty)
     throw invalidArgument(
       'HTTP, TCP and GRPC checks are disabled until an operator allows the networks to probe: ' +
         'start the members with --consul-checks 10.0.0.0/8, or use a TTL check and have the service report that it passes',
@@ -230,7 +242,9 @@ function parseEndpoint(name: string, text: string, context: ProbeContext) {
  * Returns the host to probe. A Consul agent runs beside the service, so a loopback target means the
  * machine that registers. A host name is compared with the allowlist when a probe resolves it.
  */
-function resolveHost(host: string, { machineAddress, allowlist }: ProbeContext): string {
+function resolveHost(host: string, context: ProbeContext): string {
+  if (context === 'local') return host;
+  const { machineAddress, allowlist } = context;
   const isIp = parseIp(host) !== undefined;
   const isReachableAsIs = isIp && isLoopback(host) && isLoopback(machineAddress);
   const isLocal = !isReachableAsIs && (isLoopback(host) || isWildcard(host));

@@ -27,6 +27,8 @@ export interface Machine {
   readonly isIdentified: boolean;
   /** Set if `host` is a proxy that is not trusted, and says that it forwards for another machine. */
   readonly isUntrustedProxy?: boolean;
+  /** Set if this process is the machine's agent. Then an empty `address` is detected later. */
+  readonly isLocal?: true;
 }
 
 /** The parts of a new registration that decide what it replaces. */

@@ -5,7 +5,13 @@ import { applySpecDefaults, validateSpec } from '../../catalog/registration-spec
 import { isWildcard, PORT_MAX } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
-import { CHECK_FIELDS, type ProbeContext, parseCheck, toDistinctChecks } from './check-parser.js';
+import {
+  CHECK_FIELDS,
+  type CheckFields,
+  type ProbeContext,
+  parseCheck,
+  toDistinctChecks,
+} from './check-parser.js';
 import { type Machine, toInstanceId } from './machines.js';
 import {
   type ConsulServiceData,
@@ -92,7 +98,8 @@ export function parseService(
     weight: Weights && fromConsulWeight(Weights.Passing),
     tags: toInstanceTags(Tags, Meta),
   });
-  const validationError = validateSpec(spec);
+  const isDetectedLater = machine.isLocal && address === '';
+  const validationError = validateSpec(isDetectedLater ? { ...spec, address: 'localhost' } : spec);
   if (validationError !== undefined) throw invalidArgument(validationError);
   const protocolData = encodeConsulServiceData({
     id: serviceId,
@@ -109,18 +116,28 @@ export function parseService(
 
 /** Converts the checks of a registration, with Consul's default IDs and names. */
 export function parseServiceChecks(
-  { ID, Name, Check, Checks }: AgentService,
+  service: AgentService,
   context: ProbeContext,
 ): readonly CheckSpec[] {
+  return toDistinctChecks(listServiceChecks(service).map((check) => parseCheck(check, context)));
+}
+
+/** Returns the checks of a registration, each with its `CheckID` and `Name` set. */
+export function listServiceChecks<Check extends CheckFields>(service: {
+  readonly ID: string;
+  readonly Name: string;
+  readonly Check?: Check | undefined;
+  readonly Checks: readonly Check[];
+}): Check[] {
+  const { ID, Name, Check, Checks } = service;
   const checks = Check === undefined || isZero(Check) ? Checks : [Check, ...Checks];
-  return toDistinctChecks(
-    checks.map((check, i) => {
-      const defaultId = `service:${ID || Name}${checks.length > 1 ? `:${i + 1}` : ''}`;
-      const names = {
-        CheckID: check.CheckID || defaultId,
-        Name: check.Name || `Service '${Name}' check`,
-      };
-      return parseCheck({ ...check, ...names }, context);
-    }),
-  );
+  return checks.map((check, i) => ({
+    ...check,
+    CheckID: check.CheckID || toDefaultCheckId(ID || Name, i, checks.length),
+    Name: check.Name || `Service '${Name}' check`,
+  }));
+}
+
+export function toDefaultCheckId(serviceId: string, index: number, count: number): string {
+  return `service:${serviceId}${count > 1 ? `:${index + 1}` : ''}`;
 }
