@@ -1,0 +1,241 @@
+/** The native format of service files. Its keys are named after the flags of `rollcall register`. */
+import * as v from 'valibot';
+import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
+import { applySpecDefaults } from '../../catalog/registration-spec.js';
+import { toProbeSettings } from '../../health/local/check-options.js';
+import {
+  type InstanceEndpoint,
+  PROBE_URL_FORMS,
+  parseProbeUrl,
+  validateProbeTarget,
+} from '../../health/probe-target.js';
+import { probeTtlMs } from '../../health/probe-ttl.js';
+import { parseDuration } from '../../lib/duration.js';
+import { PORT_MAX } from '../../lib/net/address.js';
+import { invalidArgument } from '../../model/errors.js';
+import type { Probe } from '../../model/health-check.js';
+import { validateName } from '../../model/path.js';
+import { toDefaultCheckId } from '../../protocols/consul/registration-parser.js';
+import type { AgentSettings, FixedPort } from '../context.js';
+import type { LocalCheck } from '../registry/service-definition.js';
+import {
+  type ConfigEntry,
+  onlyKeys,
+  parseValue,
+  requireValidService,
+  type ServiceEntry,
+  withPosition,
+} from './config-entry.js';
+
+type HostSettings = Pick<AgentSettings, 'host' | 'address'>;
+type Mapping = Readonly<Record<string, unknown>>;
+
+/** The bounds of a check's durations. They limit the load of probes, and fit into a timer. */
+const DURATION_MS_MIN = 100;
+const DURATION_MS_MAX = 48 * 3_600_000;
+const THRESHOLD_MAX = 1_000;
+const WEIGHT_MAX = 2 ** 31 - 1;
+
+const isMapping = (value: unknown): value is Mapping =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+const hasKey = (value: unknown, key: string) => isMapping(value) && Object.hasOwn(value, key);
+
+const MAPPING = v.custom<Mapping>(isMapping, 'must be a map of keys and values');
+const TEXT = v.string('must be a single value');
+const NONEMPTY_TEXT = v.pipe(TEXT, v.nonEmpty('must not be empty'));
+const NAME = v.pipe(
+  TEXT,
+  v.check(
+    (name) => validateName(name) === undefined,
+    ({ input }) => `is invalid: ${validateName(input)}`,
+  ),
+);
+
+function integer(min: number, max: number) {
+  return v.pipe(
+    TEXT,
+    v.check(
+      (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max,
+      ({ input }) => `must be an integer from ${min} to ${max}, not "${input}"`,
+    ),
+    v.transform(Number),
+  );
+}
+
+const PORT = integer(1, PORT_MAX);
+const DURATION = v.pipe(
+  TEXT,
+  v.check(
+    (text) => {
+      const ms = parseDuration(text) ?? 0;
+      return ms >= DURATION_MS_MIN && ms <= DURATION_MS_MAX;
+    },
+    ({ input }) =>
+      `must be a duration from ${DURATION_MS_MIN}ms to ${DURATION_MS_MAX / 3_600_000}h, not "${input}"`,
+  ),
+  v.transform((text) => parseDuration(text)!),
+);
+
+/** A map with arbitrary keys. Unlike `v.record`, it keeps keys such as "constructor". */
+function mapOf<Value>(value: v.GenericSchema<string, Value>) {
+  return v.pipe(
+    MAPPING,
+    v.transform((input) => new Map(Object.entries(input)) as Map<string, string>),
+    v.map(TEXT, value),
+    v.transform((entries): Readonly<Record<string, Value>> => Object.fromEntries(entries)),
+  );
+}
+
+function keys<const Entries extends v.ObjectEntries>(entries: Entries) {
+  const object = v.object<v.ObjectEntries, string>(entries, 'is required');
+  const schema = v.pipe(MAPPING, onlyKeys<Mapping>(Object.keys(entries)), object);
+  return schema as v.GenericSchema<unknown, v.InferOutput<v.ObjectSchema<Entries, undefined>>>;
+}
+
+const CHECK_ID = v.optional(NONEMPTY_TEXT);
+/** The defaults are those of `rollcall register`. */
+const SCHEDULE_KEYS = {
+  id: CHECK_ID,
+  interval: v.optional(DURATION, '5s'),
+  timeout: v.optional(DURATION, '2s'),
+  rise: v.optional(integer(1, THRESHOLD_MAX), '2'),
+  fall: v.optional(integer(1, THRESHOLD_MAX), '3'),
+};
+const URL_CHECK = keys({
+  ...SCHEDULE_KEYS,
+  url: TEXT,
+  method: v.optional(TEXT),
+  headers: v.optional(mapOf(TEXT)),
+});
+const COMMAND_CHECK = keys({
+  ...SCHEDULE_KEYS,
+  command: v.union(
+    [NONEMPTY_TEXT, v.tupleWithRest([NONEMPTY_TEXT], TEXT)],
+    'must be a shell command, or a list of a program and its arguments',
+  ),
+});
+const TTL_CHECK = keys({ id: CHECK_ID, ttl: DURATION });
+
+const SERVICE = keys({
+  service: NAME,
+  port: PORT,
+  id: v.optional(NAME),
+  address: v.optional(NONEMPTY_TEXT),
+  protocol: v.optional(TEXT),
+  'base-path': v.optional(TEXT),
+  weight: v.optional(integer(0, WEIGHT_MAX)),
+  zone: v.optional(TEXT),
+  tags: v.optional(mapOf(TEXT)),
+  'named-ports': v.optional(mapOf(PORT)),
+  token: v.optional(NONEMPTY_TEXT),
+  checks: v.optional(v.array(v.unknown(), 'must be a list, such as [/health]'), []),
+});
+
+const FIXED_PORT: v.GenericSchema<unknown, FixedPort> = keys({
+  service: NAME,
+  listen: PORT,
+  select: v.optional(NONEMPTY_TEXT),
+  protocol: v.optional(v.picklist(['tcp', 'http'], 'must be tcp or http'), 'tcp'),
+});
+
+/** Parses a file with one entry, a list of entries, or several documents of either kind. */
+export function parseYamlFile(text: string, settings: HostSettings): ConfigEntry[] {
+  const lineCounter = new LineCounter();
+  const toPosition = (offset: number) => `line ${lineCounter.linePos(offset).line}`;
+  // The failsafe schema keeps every scalar as text, so that the tag `version: 1.10` is not 1.1.
+  const options = {
+    schema: 'failsafe',
+    lineCounter,
+    prettyErrors: false,
+    logLevel: 'error',
+  } as const;
+  return [...parseAllDocuments(text, options)].flatMap((document) => {
+    const [error] = [...document.errors, ...document.warnings];
+    if (error !== undefined)
+      throw invalidArgument(`${toPosition(error.pos[0])}: ${error.message.split(/[\n;]/)[0]}`);
+    const { contents } = document;
+    if (contents === null || contents.range[0] === contents.range[1]) return [];
+    return (isSeq(contents) ? contents.items : [contents]).map((node) =>
+      withPosition(`the entry at ${toPosition(node.range[0])}`, () => {
+        const entry: unknown = node.toJS(document);
+        if (hasKey(entry, 'listen')) return { fixedPort: parseValue(FIXED_PORT, entry) };
+        return parseServiceEntry(entry, settings);
+      }),
+    );
+  });
+}
+
+function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry {
+  const entry = parseValue(SERVICE, input);
+  const id = entry.id ?? `${settings.host}-${entry.port}`;
+  const basePath = entry['base-path'];
+  const spec = applySpecDefaults({
+    ...entry,
+    id,
+    address: entry.address ?? '',
+    basePath,
+    ports: entry['named-ports'],
+  });
+  const endpoint = { ...spec, address: entry.address ?? settings.address ?? 'localhost' };
+  // The checks are parsed second, so that an invalid address is not reported as an invalid URL.
+  requireValidService({ id, service: { spec, checks: [] } });
+  const checks = entry.checks.map((check, i) =>
+    withPosition(`checks.${i}`, () =>
+      parseCheck(check, toDefaultCheckId(id, i, entry.checks.length), endpoint),
+    ),
+  );
+  const serviceEntry = { id, service: { spec, checks, token: entry.token } };
+  requireValidService(serviceEntry);
+  return serviceEntry;
+}
+
+function parseCheck(input: unknown, defaultId: string, endpoint: InstanceEndpoint): LocalCheck {
+  const initial = { status: 'critical', output: '' } as const;
+  const definition = { deregisterAfterMs: 0, protocolData: '' };
+  if (hasKey(input, 'ttl')) {
+    const { id = defaultId, ttl } = parseValue(TTL_CHECK, input);
+    return { ...initial, id, kind: 'ttl', definition: { ...definition, ttlMs: ttl } };
+  }
+  if (hasKey(input, 'command')) {
+    const { id = defaultId, command, ...check } = parseValue(COMMAND_CHECK, input);
+    const args = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
+    const probe = { ...toSchedule(check), args };
+    const ttlMs = probeTtlMs(probe);
+    return { ...initial, id, kind: 'custom', definition: { ...definition, ttlMs }, command: probe };
+  }
+  const check = parseValue(URL_CHECK, typeof input === 'string' ? { url: input } : input);
+  const probe = { ...toSchedule(check), target: parseTarget(check, endpoint) };
+  return {
+    ...initial,
+    id: check.id ?? defaultId,
+    kind: probe.target.kind,
+    definition: { ...definition, ttlMs: probeTtlMs(probe), probe },
+  };
+}
+
+function toSchedule(
+  check: Readonly<Record<'interval' | 'timeout' | 'rise' | 'fall', number>>,
+): Omit<Probe, 'target'> {
+  return {
+    intervalMs: check.interval,
+    timeoutMs: check.timeout,
+    successesBeforePassing: check.rise,
+    failuresBeforeCritical: check.fall,
+  };
+}
+
+function parseTarget(
+  { url, method, headers }: v.InferOutput<typeof URL_CHECK>,
+  endpoint: InstanceEndpoint,
+): Probe['target'] {
+  // A server is usually checked at an address that its certificate does not name.
+  const settings = toProbeSettings({ id: '', probe: url, method, headers, tlsSkipVerify: true });
+  const target = parseProbeUrl(url, endpoint, settings);
+  // The URL is not quoted, because it may contain a password.
+  if (target === undefined) throw invalidArgument(`url must be ${PROBE_URL_FORMS}`);
+  if (target.kind !== 'http' && (method ?? headers) !== undefined)
+    throw invalidArgument(`method and headers do not apply to a ${target.kind} check: remove them`);
+  const validationError = validateProbeTarget(target);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  return target;
+}
