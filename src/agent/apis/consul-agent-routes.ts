@@ -1,0 +1,74 @@
+/** Consul's /v1/agent routes for this host. They respond from local state, without the cluster. */
+import { AddressDetector } from '../../client/registration/address/address-detector.js';
+import { systemHostNetwork } from '../../client/registration/address/host-network.js';
+import { VERSION } from '../../gen/version.js';
+import { invalidArgument } from '../../model/errors.js';
+import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { Agent } from '../../protocols/consul/agent.js';
+import { AGENT_WRITE_ENDPOINTS } from '../../protocols/consul/agent-endpoints.js';
+import { AGENT_READ_ENDPOINTS, SELF_HANDLERS } from '../../protocols/consul/agent-queries.js';
+import type {
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from '../../protocols/http-common/compat-api.js';
+import type { AgentContext } from '../context.js';
+import type { LocalInstances } from '../local-instances.js';
+import { toLocalMachine } from '../local-machine.js';
+
+/** Maximum time that a request waits for the detection of this host's address. */
+const DETECTION_TIMEOUT_MS = 1_000;
+
+interface AgentRoute extends Pick<CompatRoute, 'verb' | 'path'> {
+  readonly handle: (request: CompatRequest) => Promise<CompatResponse>;
+}
+
+export function createAgentRoutes(context: AgentContext, instances: LocalInstances): AgentRoute[] {
+  const { settings, time } = context;
+  const machine = toLocalMachine(settings.host);
+  const getAddress = createAddressResolver(context);
+  const routes = [...AGENT_WRITE_ENDPOINTS, ...AGENT_READ_ENDPOINTS].map((endpoint) => ({
+    ...endpoint,
+    handle: (request: CompatRequest) => {
+      rejectNamespace(request);
+      const agent = new Agent(machine, request, { managedInstances: instances });
+      return endpoint.handle(request, agent, { time, probeContext: 'local' });
+    },
+  }));
+  const selfRoutes = Object.entries(SELF_HANDLERS).map(([path, handler]) => ({
+    verb: 'GET' as const,
+    path,
+    handle: async (request: CompatRequest) => {
+      const address = await getAddress();
+      const self = { name: settings.host, address, port: 0, isServer: false, isReachable: true };
+      return handler(request, { self, members: [self], version: VERSION, isLeader: false }, time);
+    },
+  }));
+  return [...routes, ...selfRoutes];
+}
+
+function rejectNamespace({ query }: CompatRequest): void {
+  const namespace = query.get('ns') || DEFAULT_NAMESPACE;
+  if (namespace !== DEFAULT_NAMESPACE)
+    throw invalidArgument(
+      `ns "${namespace}" is not supported, because an agent registers only in its own namespace: omit it`,
+    );
+}
+
+/** Returns a function that returns this host's address, or its name while that is unknown. */
+function createAddressResolver({ settings, client }: AgentContext): () => Promise<string> {
+  const detector = new AddressDetector(async (options) => {
+    const [status, members] = await Promise.all([client.status(options), client.members(options)]);
+    return { endpoint: status.endpoint, members: members.map(({ address }) => address) };
+  }, systemHostNetwork);
+  let detected: string | undefined;
+  return async () => {
+    if (settings.address !== undefined) return settings.address;
+    if (detected === undefined || !detector.isLocalAddress(detected))
+      detected = await detector.detect(undefined, { timeoutMs: DETECTION_TIMEOUT_MS }).then(
+        ({ address }) => address,
+        () => undefined,
+      );
+    return detected ?? settings.host;
+  };
+}
