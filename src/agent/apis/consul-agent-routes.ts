@@ -7,11 +7,7 @@ import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { Agent } from '../../protocols/consul/agent.js';
 import { AGENT_WRITE_ENDPOINTS } from '../../protocols/consul/agent-endpoints.js';
 import { AGENT_READ_ENDPOINTS, SELF_HANDLERS } from '../../protocols/consul/agent-queries.js';
-import type {
-  CompatRequest,
-  CompatResponse,
-  CompatRoute,
-} from '../../protocols/http-common/compat-api.js';
+import type { CompatRequest, CompatRoute } from '../../protocols/http-common/compat-api.js';
 import type { AgentContext } from '../context.js';
 import type { LocalInstances } from '../local-instances.js';
 import { toLocalMachine } from '../local-machine.js';
@@ -19,11 +15,10 @@ import { toLocalMachine } from '../local-machine.js';
 /** Maximum time that a request waits for the detection of this host's address. */
 const DETECTION_TIMEOUT_MS = 1_000;
 
-interface AgentRoute extends Pick<CompatRoute, 'verb' | 'path'> {
-  readonly handle: (request: CompatRequest) => Promise<CompatResponse>;
-}
-
-export function createAgentRoutes(context: AgentContext, instances: LocalInstances): AgentRoute[] {
+export function createAgentRoutes(
+  context: AgentContext,
+  instances: LocalInstances,
+): CompatRoute<unknown>[] {
   const { settings, time } = context;
   const machine = toLocalMachine(settings.host);
   const getAddress = createAddressResolver(context);

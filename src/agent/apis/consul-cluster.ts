@@ -15,9 +15,7 @@ export function createClusterAccess(
   const options = { timeoutMs: CLUSTER_TIMEOUT_MS };
   // The SDK delivers the earlier events of all subscriptions before the response to a read.
   const confirmLeader = (service: string | undefined) =>
-    service === undefined
-      ? client.services(options)
-      : client.instances(service, options);
+    service === undefined ? client.services(options) : client.instances(service, options);
   return {
     withConsistency: (handle) => async (request, deps) => {
       const isConsistent = parseConsistency(request.query) === 'consistent';

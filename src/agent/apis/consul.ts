@@ -15,6 +15,7 @@ import { ConnectionLimiter } from '../../server/connection-limiter.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
+import { createAgentRoutes } from './consul-agent-routes.js';
 import { createClusterAccess } from './consul-cluster.js';
 
 export interface ConsulApiOptions {
@@ -55,6 +56,7 @@ export async function startConsulApi(
   return startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
+      ...createAgentRoutes(context, options.instances),
       ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
       ...MEMBER_ROUTES,
       ...SESSION_ROUTES,

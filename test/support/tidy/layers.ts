@@ -322,6 +322,20 @@ export const LAYERS: readonly Layer[] = [
     packages: ['undici', 'node:'],
   },
   {
+    folder: 'agent/config',
+    imports: [
+      'model',
+      'codec',
+      'catalog',
+      'health',
+      'rpc/error-conversion.ts',
+      'protocols/consul',
+      'agent/local-machine.ts',
+    ],
+    types: ['agent/context.ts', 'agent/registry/service-definition.ts'],
+    packages: ['valibot', 'yaml', 'node:'],
+  },
+  {
     folder: 'agent/proxy',
     imports: [
       'model',
