@@ -5,8 +5,8 @@
 import type { Principal } from '../../api/member-fanout.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
+import type { CachedService } from './backend.js';
 import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from './limits.js';
-import type { CachedService } from './service-cache.js';
 import type { Reply } from './wire/record-encoder.js';
 
 /** Loopback, link-local and private ranges, which are not routable from the internet. */

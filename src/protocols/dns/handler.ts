@@ -3,23 +3,19 @@
  * bytes of the response.
  */
 
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
 import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
 import { parseDuration } from '../../lib/duration.js';
+import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { DATACENTER } from '../consul/json-entries.js';
-import type { ProtocolEnvironment } from '../environment.js';
+import type { DnsBackend } from './backend.js';
 import {
   type DnsClient,
   DnsClientLimiter,
   PRIVATE_RANGES,
   parseIpRanges,
 } from './client-limiter.js';
-import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
-import { DnsServiceCache } from './service-cache.js';
-import { WatchedServiceIndex } from './service-index.js';
 import { RCODE, type Rcode } from './wire/codes.js';
 import { type DnsQuestion, type DnsRejection, parseQuery } from './wire/query-parser.js';
 import type { Reply } from './wire/record-encoder.js';
@@ -28,14 +24,13 @@ import { Zone } from './zone.js';
 
 export const DEFAULT_ZONE = 'rollcall.internal';
 const DEFAULT_TTL_MS = 1_000;
-const SWEEP_MS = 60_000;
 
-type DnsHandlerOptions = Pick<
-  ProtocolContext,
-  'service' | 'metrics' | 'logger' | 'settings' | 'enabledProtocols'
-> & {
-  readonly deps: ProtocolEnvironment;
-};
+interface DnsHandlerOptions
+  extends Pick<ProtocolContext, 'logger' | 'settings' | 'enabledProtocols'> {
+  readonly backend: DnsBackend;
+  readonly metrics: Pick<ProtocolContext['metrics'], 'dnsQuery'>;
+  readonly deps: Time;
+}
 
 export interface Packet {
   readonly message: Buffer;
@@ -45,42 +40,30 @@ export interface Packet {
 }
 
 export class DnsHandler {
-  readonly deps: ProtocolEnvironment;
+  readonly deps: Time;
   readonly #metrics: DnsHandlerOptions['metrics'];
   readonly #fault: FaultHandler;
-  readonly #catalogCache: CatalogCache;
-  readonly #serviceIndex: WatchedServiceIndex;
+  readonly #backend: DnsBackend;
   readonly #zone: Zone;
   readonly clientLimiter: DnsClientLimiter;
-  readonly #stopSweeping: () => void;
-  #waitingQueries = 0;
   /** Counter that rotates the order of addresses with each query (round-robin DNS). */
   #rotation = 0;
 
   constructor({
-    service,
+    backend,
     metrics,
     logger,
     settings = {},
     enabledProtocols = [],
     deps,
   }: DnsHandlerOptions) {
-    const onFault = createFaultHandler(logger);
-    const context = { service, onFault, deps };
     this.deps = deps;
     this.#metrics = metrics;
-    this.#fault = onFault;
-    const ticker = new SharedTicker(deps);
-    this.#catalogCache = new CatalogCache({ ...context, ticker });
-    const serviceCache = new DnsServiceCache(this.#catalogCache, service.access);
-    this.#stopSweeping = ticker.add(SWEEP_MS, () => serviceCache.sweep());
-    this.#serviceIndex = new WatchedServiceIndex(context);
+    this.#fault = createFaultHandler(logger);
+    this.#backend = backend;
     this.clientLimiter = new DnsClientLimiter(parseIpRanges(settings.from ?? PRIVATE_RANGES) ?? []);
     this.#zone = new Zone({
-      service,
-      catalogCache: this.#catalogCache,
-      serviceCache,
-      serviceIndex: this.#serviceIndex,
+      backend,
       zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
       consulDatacenter: enabledProtocols.includes('consul') ? DATACENTER : undefined,
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),
@@ -128,18 +111,13 @@ export class DnsHandler {
     return writeErrorResponse(message, rejection);
   }
 
-  close(): void {
-    this.#stopSweeping();
-    this.#serviceIndex.close();
-    this.#catalogCache.close();
-  }
-
   async #replyTo(
     question: DnsQuestion,
     client: DnsClient,
     bytesMax: number,
   ): Promise<Reply | Rcode> {
-    if (!this.#serviceIndex.isReady && !(await this.#waitForIndex())) return RCODE.failed;
+    const readiness = this.#backend.waitUntilReady?.() ?? true;
+    if (readiness !== true && !(await readiness)) return RCODE.failed;
     const resolveQuery = () => this.#zone.resolveQuery(question, client, bytesMax);
     try {
       // Retry once: a cached service that is closed during the read was invalidated by a change of
@@ -156,26 +134,6 @@ export class DnsHandler {
     if (!isRollcallError(error)) this.#fault(error);
     const isDenied = isRollcallError(error) && ['DENIED', 'UNAUTHENTICATED'].includes(error.code);
     return isDenied ? RCODE.refused : RCODE.failed;
-  }
-
-  /**
-   * Waits briefly for the service index to load, and resolves to whether it did. A short delay does
-   * less harm than the alternatives: clients would trust an empty response, and SERVFAIL makes some
-   * proxies drop a request.
-   */
-  #waitForIndex(): Promise<boolean> {
-    if (this.#waitingQueries >= DNS_WAITING_MAX) return Promise.resolve(false);
-    this.#waitingQueries += 1;
-    return new Promise((resolve) => {
-      const finish = (isIndexReady: boolean): void => {
-        cancelTimeout();
-        unsubscribe();
-        this.#waitingQueries -= 1;
-        resolve(isIndexReady);
-      };
-      const cancelTimeout = this.deps.after(DNS_WAIT_MS_MAX, () => finish(false));
-      const unsubscribe = this.#serviceIndex.whenReady(() => finish(true));
-    });
   }
 }
 

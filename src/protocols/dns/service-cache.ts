@@ -8,16 +8,9 @@ import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { Instance } from '../../model/instance.js';
 import type { AccessChecker } from '../../server/member-api.js';
+import type { CachedService } from './backend.js';
 
 type Instances = readonly Instance[];
-
-export interface CachedService {
-  /**
-   * The service's current instances. The same array object is returned until they change. Undefined
-   * if the cache entry is no longer valid and the service must be read again.
-   */
-  readonly instances: Instances | undefined;
-}
 
 export class DnsServiceCache {
   readonly #catalogCache: CatalogCache;

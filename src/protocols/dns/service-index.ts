@@ -6,12 +6,12 @@
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
-import { groupBy } from '../../lib/collections/group-by.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { RollcallError } from '../../model/errors.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Attachment, Delivery } from '../../server/member-api.js';
 import type { ServiceIndex } from './name-parser.js';
+import { ServiceNameTable } from './service-name-table.js';
 
 const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
 const RETRY_DELAY_MS = 250;
@@ -22,7 +22,7 @@ export class WatchedServiceIndex implements CallSink {
   /** The names received so far in a snapshot that is still incomplete. */
   #pendingSnapshot: Set<string> | undefined;
   /** Lookup tables keyed by normalized name, rebuilt lazily on the first query after a change. */
-  #index: Index | undefined;
+  #table: ServiceNameTable | undefined;
   #attachment: Attachment | undefined;
   #hasSnapshot = false;
   /** Whether a leader has confirmed this member's state since the member started. */
@@ -53,14 +53,8 @@ export class WatchedServiceIndex implements CallSink {
    * exist.
    */
   filter(mayRead: (service: string) => boolean): ServiceIndex {
-    return {
-      find: (name) => {
-        const matches = this.#getIndex().services.get(normalizeName(name))?.filter(mayRead);
-        return matches?.find((service) => service.toLowerCase() === name) ?? matches?.[0];
-      },
-      hasSuffix: (name) =>
-        this.#getIndex().bySuffix.get(normalizeName(name))?.some(mayRead) === true,
-    };
+    this.#table ??= new ServiceNameTable(this.#names);
+    return this.#table.filter(mayRead);
   }
 
   deliver(batch: readonly Delivery[]): void {
@@ -130,42 +124,13 @@ export class WatchedServiceIndex implements CallSink {
     const names = this.#pendingSnapshot ?? this.#names;
     if (exists) names.add(lastPathSegment(path));
     else names.delete(lastPathSegment(path));
-    if (names === this.#names) this.#index = undefined;
+    if (names === this.#names) this.#table = undefined;
   }
 
   #replace(names: Set<string>): void {
     this.#names = names;
     this.#pendingSnapshot = undefined;
-    this.#index = undefined;
+    this.#table = undefined;
     this.#hasSnapshot = true;
   }
-
-  #getIndex(): Index {
-    this.#index ??= buildIndex(this.#names);
-    return this.#index;
-  }
 }
-
-interface Index {
-  readonly services: ReadonlyMap<string, readonly string[]>;
-  /** Services by each suffix that follows a dot in their names. */
-  readonly bySuffix: ReadonlyMap<string, readonly string[]>;
-}
-
-function buildIndex(names: Iterable<string>): Index {
-  const services = groupBy(names, normalizeName);
-  const bySuffix = new Map<string, string[]>();
-  for (const [key, spellings] of services)
-    for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1)) {
-      const suffix = key.slice(dot + 1);
-      if (!bySuffix.has(suffix)) bySuffix.set(suffix, []);
-      bySuffix.get(suffix)!.push(...spellings);
-    }
-  return { services, bySuffix };
-}
-
-/**
- * Normalizes a name for lookup. "_" is treated as "-" because Java rejects host names that contain
- * "_".
- */
-const normalizeName = (name: string): string => name.toLowerCase().replaceAll('_', '-');

@@ -3,14 +3,11 @@
  * and service state, and cached until the service changes.
  */
 
-import type { CatalogCache } from '../../api/cache/catalog-cache.js';
-import type { Principal } from '../../api/member-fanout.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
-import { servicePath } from '../../codec/instance.js';
-import { extractHost, type IpAddress } from '../../lib/net/address.js';
+import type { IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import type { Service } from '../../server/member-api.js';
+import type { DnsBackend } from './backend.js';
 import type { DnsClient } from './client-limiter.js';
 import {
   parseHostAddresses,
@@ -20,9 +17,7 @@ import {
   uniqueAddresses,
 } from './instance-selection.js';
 import { DNS_CACHED_REPLIES_MAX } from './limits.js';
-import { formatAddressName, type ParsedName, parseName } from './name-parser.js';
-import type { DnsServiceCache } from './service-cache.js';
-import type { WatchedServiceIndex } from './service-index.js';
+import { formatAddressName, type ParsedName } from './name-parser.js';
 import {
   HEADER_BYTES,
   MESSAGE_BYTES_MAX,
@@ -41,10 +36,7 @@ import {
 import { type LocatedName, locateName, type ZoneNames } from './zone-names.js';
 
 export interface ZoneOptions extends ZoneNames {
-  readonly service: Service;
-  readonly catalogCache: CatalogCache;
-  readonly serviceCache: DnsServiceCache;
-  readonly serviceIndex: WatchedServiceIndex;
+  readonly backend: DnsBackend;
   /** The TTL of records, in seconds. */
   readonly ttl: number;
 }
@@ -97,7 +89,7 @@ export class Zone {
   ): Promise<Reply | Rcode> {
     const { principal } = client;
     const { name } = question;
-    const { service: member } = this.#options;
+    const { backend } = this.#options;
     const locatedName = locateName(name, this.#options);
     if (locatedName === undefined) return RCODE.refused;
     // Consul responds like this, so that clients do not take the service for empty.
@@ -105,21 +97,15 @@ export class Zone {
     const { zone, addressDomain, relativeName } = locatedName;
     const context = { question, zone, addressDomain, bytesMax };
     if (relativeName === undefined) return this.#write(context, this.#nxdomain(zone));
-    let parsedName = this.#resolve(relativeName, principal);
-    if (parsedName === 'denied') {
-      // The client may have just been granted a role through another member, so catch up and check
-      // again.
-      await new Promise<void>((resolve) => member.access.whenRulesCurrent(resolve));
-      parsedName = this.#resolve(relativeName, principal);
-    }
+    const parsedName = await backend.resolveName(relativeName, principal);
     if (parsedName === 'denied') return RCODE.refused;
     if (parsedName === 'absent') return this.#write(context, this.#nxdomain(zone));
     if (parsedName.type !== 'service')
       return this.#write(context, this.#staticContent(parsedName, context));
-    const serviceState = await this.#options.catalogCache.read(parsedName.service, principal);
+    const serviceState = await backend.readService(parsedName.service, principal);
     const { instances } = serviceState;
     const reply = this.#serviceReply(serviceState, parsedName.selector, context);
-    const service = this.#options.serviceCache.add(parsedName.service, principal, instances);
+    const service = backend.cacheService?.(parsedName.service, principal, instances);
     if (service !== undefined)
       client.cachedReplies.set(`${name} ${question.type} ${bytesMax}`, {
         service,
@@ -127,28 +113,6 @@ export class Zone {
         reply,
       });
     return reply;
-  }
-
-  /**
-   * Resolves a DNS name using only the services that the client may read, so that the response does
-   * not reveal the existence of other services.
-   */
-  #resolve(name: string, { identities }: Principal): ParsedName | 'absent' | 'denied' {
-    const { serviceIndex, service: member } = this.#options;
-    const mayRead = (service: string) =>
-      member.access.allows(identities, 'read', servicePath(service));
-    const isVisible = (service: string) =>
-      mayRead(service) && member.access.isVisibleByAcl(identities, servicePath(service));
-    const parsedName = parseName(name, serviceIndex.filter(isVisible));
-    if (parsedName !== undefined) return parsedName;
-    // If the name refers to a service that the client may read (`web` for `_web._tcp` or
-    // `canary.web`), report it as nonexistent rather than denied, even though that service is not
-    // registered.
-    const findIfReadable = (service: string) => (mayRead(service) ? service : undefined);
-    if (parseName(name, { find: findIfReadable, hasSuffix: () => false }) !== undefined)
-      return 'absent';
-    const denial = member.access.checkAccess(identities, 'read', servicePath(name));
-    return denial === undefined ? 'absent' : 'denied';
   }
 
   #serviceReply(
@@ -217,7 +181,7 @@ export class Zone {
       case 'address':
         return this.#successContent(toAddressRecords([parsedName.address], type), zone);
       case 'members':
-        return this.#successContent(toAddressRecords(this.#members(), type), zone, true);
+        return this.#successContent(toAddressRecords(this.#nameServers(), type), zone, true);
       case 'terms': {
         const data = {
           type: 'text',
@@ -236,17 +200,14 @@ export class Zone {
     if (type !== TYPE.NS && type !== TYPE.ANY) return this.#successContent(answers, zone);
     const target = `ns.addr.${zone}`;
     answers.push({ data: { type: 'nameserver', target } });
-    const additionalRecords = this.#members().map((address) => {
+    const additionalRecords = this.#nameServers().map((address) => {
       return { owner: target, data: { type: 'address', address } as const };
     });
     return { ...this.#successContent(answers, zone), additional: additionalRecords };
   }
 
-  #members(): readonly IpAddress[] {
-    const hosts = this.#options.service
-      .members()
-      .map(({ status }) => extractHost(status.clientAddress));
-    return uniqueAddresses(hosts.flatMap(parseHostAddresses));
+  #nameServers(): readonly IpAddress[] {
+    return uniqueAddresses(this.#options.backend.getNameServers().flatMap(parseHostAddresses));
   }
 
   #authority(zone: string) {

@@ -6,7 +6,7 @@ import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
-import { createEnvironment } from '../../../../src/protocols/environment.js';
+import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
 import type { Delivery, Sink } from '../../../../src/server/member-api.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';
 import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
@@ -30,11 +30,9 @@ function setUpStartingMember() {
     sinks.push(sink);
     return attachment as never;
   };
-  const handler = new DnsHandler({
-    ...context,
-    service: { ...context.service, attach },
-    deps: createEnvironment(virtualTime),
-  });
+  const service = { ...context.service, attach };
+  const backend = new MemberDnsBackend({ ...context, service, time: virtualTime });
+  const handler = new DnsHandler({ ...context, backend, deps: virtualTime });
   const queryRcode = async (name: string) => {
     const client = handler.clientLimiter.admit('127.0.0.1', 0);
     if (typeof client === 'string') throw new Error(client);
@@ -44,29 +42,29 @@ function setUpStartingMember() {
   const deliver = (...batch: readonly object[]) => {
     for (const sink of sinks) sink.deliver(batch as readonly Delivery[]);
   };
-  return { handler, queryRcode, deliver };
+  return { backend, queryRcode, deliver };
 }
 
 const EMPTY_SNAPSHOT = { type: 'snapshot', nodes: [], complete: true, restarted: false };
 
 test('a DNS query waits for the catalog to load, and fails with SERVFAIL if that takes too long', async () => {
-  const { handler, queryRcode, deliver } = setUpStartingMember();
+  const { backend, queryRcode, deliver } = setUpStartingMember();
   const waiting = queryRcode('web.rollcall.internal');
   deliver(EMPTY_SNAPSHOT);
   expect(await advanceUntilSettled(waiting)).toBe('SERVFAIL');
   const pendingQuery = queryRcode('web.rollcall.internal');
   deliver({ type: 'live', revision: 1 });
   expect(await pendingQuery).toBe('NXDOMAIN');
-  handler.close();
+  backend.close();
 });
 
 test('a DNS query fails with SERVFAIL immediately when too many queries are already waiting for the catalog to load', async () => {
-  const { handler, queryRcode, deliver } = setUpStartingMember();
+  const { backend, queryRcode, deliver } = setUpStartingMember();
   const waiting = Array.from({ length: DNS_WAITING_MAX }, () =>
     queryRcode('web.rollcall.internal'),
   );
   expect(await queryRcode('web.rollcall.internal')).toBe('SERVFAIL');
   deliver(EMPTY_SNAPSHOT, { type: 'live', revision: 1 });
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['NXDOMAIN']));
-  handler.close();
+  backend.close();
 });

@@ -1,0 +1,37 @@
+/** The interface between the DNS adapter and the catalog of a member or an agent. */
+import type { Principal } from '../../api/member-fanout.js';
+import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { Instance } from '../../model/instance.js';
+import type { ParsedName } from './name-parser.js';
+
+export type ResolvedName = ParsedName | 'absent' | 'denied';
+
+export interface CachedService {
+  /**
+   * The service's current instances. The same array object is returned until they change. Undefined
+   * if the cache entry is no longer valid and the service must be read again.
+   */
+  readonly instances: readonly Instance[] | undefined;
+}
+
+export interface DnsBackend {
+  /** Resolves to whether queries can be served, after a short wait if they cannot be yet. */
+  waitUntilReady?(): true | Promise<boolean>;
+  /**
+   * Resolves a lowercase name that is relative to the zone. Rejects with a RollcallError if it is
+   * unknown whether the name exists.
+   */
+  resolveName(name: string, principal: Principal): Promise<ResolvedName>;
+  readService(service: string, principal: Principal): Promise<ServiceState>;
+  /**
+   * Tracks the `instances` just returned to `principal`, so that a reply can be reused until they
+   * change. Returns undefined if it cannot be reused.
+   */
+  cacheService?(
+    service: string,
+    principal: Principal,
+    instances: readonly Instance[],
+  ): CachedService | undefined;
+  /** Returns the hosts of the zone's name servers. */
+  getNameServers(): readonly string[];
+}

@@ -1,0 +1,36 @@
+/** Lookup tables from DNS names, which ignore case, to a fixed set of service names. */
+import { groupBy } from '../../lib/collections/group-by.js';
+import type { ServiceIndex } from './name-parser.js';
+
+export class ServiceNameTable {
+  readonly #services: ReadonlyMap<string, readonly string[]>;
+  /** Services by each suffix that follows a dot in their names. */
+  readonly #bySuffix = new Map<string, string[]>();
+
+  constructor(names: Iterable<string>) {
+    this.#services = groupBy(names, normalizeName);
+    for (const [key, spellings] of this.#services)
+      for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1)) {
+        const suffix = key.slice(dot + 1);
+        if (!this.#bySuffix.has(suffix)) this.#bySuffix.set(suffix, []);
+        this.#bySuffix.get(suffix)!.push(...spellings);
+      }
+  }
+
+  /** Returns an index in which only the services that pass `mayRead` exist. */
+  filter(mayRead: (service: string) => boolean): ServiceIndex {
+    return {
+      find: (name) => {
+        const matches = this.#services.get(normalizeName(name))?.filter(mayRead);
+        return matches?.find((service) => service.toLowerCase() === name) ?? matches?.[0];
+      },
+      hasSuffix: (name) => this.#bySuffix.get(normalizeName(name))?.some(mayRead) === true,
+    };
+  }
+}
+
+/**
+ * Normalizes a name for lookup. "_" is treated as "-" because Java rejects host names that contain
+ * "_".
+ */
+const normalizeName = (name: string): string => name.toLowerCase().replaceAll('_', '-');
