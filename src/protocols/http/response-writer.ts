@@ -36,6 +36,14 @@ export async function send(
   return RESPONSE_ALREADY_SENT;
 }
 
+/**
+ * Returns the Age header, in seconds. Without contact with a leader, the last known state is served,
+ * and the header says how stale it may be.
+ */
+export function getAgeHeader(staleAgeMs: number | undefined): { readonly age?: string } {
+  return staleAgeMs === undefined ? {} : { age: String(Math.ceil(staleAgeMs / 1_000)) };
+}
+
 const JSON_TYPE = { 'content-type': 'application/json' };
 
 /** Sends a JSON response. A string is assumed to be JSON already. */

@@ -1,29 +1,14 @@
 /**
- * REST handlers for the instances of a service: listing, long polling for changes, and TTL
- * registration renewed by repeated requests.
+ * REST handlers for the registration of instances, with a TTL that repeated requests renew, and for
+ * their departures.
  */
 import { CATALOG_OPERATIONS } from '../../../api/catalog-operations.js';
 import type { TtlCaller } from '../../../api/ttl-registration.js';
-import type { ServiceState } from '../../../catalog/catalog-reader.js';
-import { matchesFilter, toFilterKey } from '../../../catalog/instance-filter.js';
-import { endpointsForKey, getEffectiveInstances } from '../../../catalog/routing.js';
-import { parseSplit } from '../../../catalog/traffic-split.js';
 import { describeReason, getDepartureHint } from '../../../format/deregistration-reasons.js';
-import { invalidArgument, RollcallError } from '../../../model/errors.js';
-import {
-  INSTANCE_STATES,
-  type Instance,
-  type InstanceFilter,
-  type InstanceState,
-} from '../../../model/instance.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_WAIT_MS_MAX } from '../../../model/limits.js';
+import { invalidArgument } from '../../../model/errors.js';
 import { toInstanceMessage } from '../../../rpc/proto-conversions.js';
 import { fromJson, toJson } from '../../../rpc/proto-json.js';
-import type { Service } from '../../../server/member-api.js';
-import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
-import { getHttpChannel, send, sendJson } from '../response-writer.js';
-import { serializeInstance } from './instance-json.js';
-import { streamService } from './instance-stream.js';
+import { sendJson } from '../response-writer.js';
 import {
   getPrincipal,
   type Request,
@@ -32,105 +17,6 @@ import {
   readJsonBody,
 } from './request-params.js';
 import { getDefaultActor, type RouteDeps, withRequestClient } from './route-builders.js';
-import { wantsEventStream } from './sse-format.js';
-
-const bodies = new BodyCache();
-
-export async function readService(
-  c: Request,
-  deps: RouteDeps,
-  query: RequestParams,
-): Promise<Response> {
-  const [wait, filter] = [parseWaitOptions(query), parseInstanceFilter(query)];
-  if (wantsEventStream(c, query)) {
-    if (wait === undefined) return streamService(c, deps, filter);
-    throw invalidArgument('watch cannot be combined with after or wait: remove them');
-  }
-  const serviceState = await (wait === undefined
-    ? deps.catalogCache.read(c.req.param('service')!, getPrincipal(c))
-    : waitForChange(c, deps, wait));
-  return sendInstanceList(c, deps, { serviceState, filter, hasWaited: wait !== undefined });
-}
-
-async function waitForChange(
-  c: Request,
-  { catalogCache, streams }: RouteDeps,
-  wait: WaitOptions,
-): Promise<ServiceState> {
-  const release = streams.longPollLimiter.acquire(
-    getHttpChannel(c.env.incoming!),
-    c.get('client').identities,
-  );
-  try {
-    const { signal } = c.req.raw;
-    const serviceState = await catalogCache.waitForChange(
-      c.req.param('service')!,
-      getPrincipal(c),
-      { ...wait, signal },
-    );
-    await c.get('responseScheduler').wait();
-    return serviceState;
-  } finally {
-    release();
-  }
-}
-
-interface Listing {
-  readonly serviceState: ServiceState;
-  readonly filter: InstanceFilter | undefined;
-  readonly hasWaited: boolean;
-}
-
-/**
- * Responds with the instances that match the filter. The ETag and `changed` reflect any change to
- * the service, even one that the filter hides.
- */
-async function sendInstanceList(
-  c: Request,
-  { context }: RouteDeps,
-  { serviceState, filter, hasWaited }: Listing,
-): Promise<Response> {
-  const { revision, lastChangeRevision, clusterEpoch } = serviceState;
-  const etag = `"${clusterEpoch}:${lastChangeRevision}"`;
-  const headers = { etag, 'cache-control': 'no-cache', ...getAgeHeader(context.service) };
-  if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
-  const encodedInstances = await bodies.get(serviceState.instances, toFilterKey(filter), () => {
-    const routedInstances = getEffectiveInstances(serviceState, withoutStates(filter));
-    const listedInstances = routedInstances.filter((instance) => matchesFilter(instance, filter));
-    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), context.deps);
-  });
-  // Spread the responses to long polls over several event-loop iterations, because all that share a
-  // body resume at once when it is encoded. Large bodies are skipped here, because `send` already
-  // paces them.
-  if (hasWaited && encodedInstances.length <= HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
-    await c.get('responseScheduler').wait(encodedInstances.length);
-  const newline = encodedInstances.length === 0 ? '' : '\n';
-  const jsonSuffix = `],"revision":${revision},"changed":${lastChangeRevision},"clusterEpoch":"${clusterEpoch}"}\n`;
-  const jsonHeaders = { ...headers, 'content-type': 'application/json' };
-  return send(
-    c,
-    [`{"instances":[${newline}`, encodedInstances, `${newline}${jsonSuffix}`],
-    jsonHeaders,
-  );
-}
-
-/**
- * Returns the filter without its state condition. Routing is computed over the instances selected
- * by tags and zone; the state filter is applied only afterwards.
- */
-function withoutStates(filter: InstanceFilter | undefined): InstanceFilter | undefined {
-  return filter && { ...filter, states: undefined };
-}
-
-/**
- * Returns the Age header, in seconds. Without a leader this member serves its last known state, and
- * the header says how stale it may be.
- */
-function getAgeHeader(service: Service): { readonly age?: string } {
-  const { hasQuorum, ageMs } = service.leaderContact();
-  if (hasQuorum) return {};
-  return { age: String(Math.ceil(ageMs / 1_000)) };
-}
 
 export async function registerInstance(
   c: Request,
@@ -180,46 +66,6 @@ function toTtlCaller(c: Request): TtlCaller {
   return { principal: getPrincipal(c), address: c.get('client').address, timeoutMs: 0 };
 }
 
-interface WaitOptions {
-  readonly after: number;
-  readonly waitMs: number;
-}
-
-function parseWaitOptions(query: RequestParams): WaitOptions | undefined {
-  const waitMs = readDuration(query, 'wait');
-  const afterRevision = query.after as number | undefined;
-  if (waitMs === undefined && afterRevision === undefined) return undefined;
-  if (waitMs === undefined || afterRevision === undefined)
-    throw invalidArgument(
-      'to wait for a change, add both ?after=N and &wait=30s, where N is `changed` from the last response',
-    );
-  return { after: afterRevision, waitMs: Math.min(waitMs, HTTP_WAIT_MS_MAX) };
-}
-
-/**
- * Parses an instance filter such as ?zone=a&state=UP&tag=version=2. Returns undefined if there is
- * none.
- */
-export function parseInstanceFilter({
-  state = [],
-  tag: tagParams = [],
-  zone,
-}: RequestParams): InstanceFilter | undefined {
-  const states = (state as string[]).map((text) => {
-    const parsedState = INSTANCE_STATES.find((candidate) => candidate === text.toUpperCase());
-    if (parsedState === undefined)
-      throw invalidArgument(`state must be one of ${INSTANCE_STATES.join(', ')}`);
-    return parsedState satisfies InstanceState;
-  });
-  const tags = (tagParams as string[]).map((text) => {
-    const [name = '', ...value] = text.split('=');
-    if (name === '' || value.length === 0) throw invalidArgument('tag must be NAME=VALUE');
-    return [name, value.join('=')];
-  });
-  if (states.length + tags.length === 0 && zone === undefined) return undefined;
-  return { states, tags: Object.fromEntries(tags), zone: zone as string | undefined };
-}
-
 type DepartureRecord = Parameters<typeof describeReason>[0];
 
 export async function explainDepartures(
@@ -236,52 +82,4 @@ export async function explainDepartures(
     return { ...departure, text: describeReason(departure), hint: getDepartureHint(departure) };
   });
   return sendJson(c, { departures: explainedDepartures, ...rest });
-}
-
-export async function pickInstance(
-  c: Request,
-  { catalogCache }: RouteDeps,
-  query: RequestParams,
-): Promise<Response> {
-  const service = c.req.param('service')!;
-  // Read the service without recording a poll. The client uses the picked instance immediately, so
-  // a draining instance need not wait for its next request.
-  const { instances, settings } = await catalogCache.waitForChange(service, getPrincipal(c), {
-    after: 0,
-    waitMs: 0,
-  });
-  const filter = parseInstanceFilter(query);
-  const selector = withoutStates(filter);
-  const matchingInstances = instances.filter((instance) => matchesFilter(instance, selector));
-  // Requests without a routing key are split at random.
-  const key = (query.key as string | undefined) ?? String(Math.random());
-  const endpoints = endpointsForKey(matchingInstances, parseSplit(settings), key);
-  const candidates = endpoints.filter((instance) => matchesFilter(instance, filter));
-  const pickedInstance = pickWeighted(candidates, Math.random());
-  if (pickedInstance === undefined) {
-    const filterNote = filter === undefined ? '' : ' and matches the filter';
-    throw new RollcallError('NO_INSTANCE', `no instance of ${service} is UP${filterNote}`);
-  }
-  const headers = { 'cache-control': 'no-store' };
-  if (c.req.header('accept')?.includes('text/plain')) {
-    return send(c, `${pickedInstance.url}\n`, {
-      ...headers,
-      'content-type': 'text/plain; charset=utf-8',
-    });
-  }
-  return sendJson(c, `${serializeInstance(pickedInstance)}\n`, headers);
-}
-
-/**
- * Picks an instance at random by weight; if all weights are 0, each has an equal share. `random` is
- * in [0, 1).
- */
-function pickWeighted(candidates: readonly Instance[], random: number): Instance | undefined {
-  const totalWeight = candidates.reduce((sum, { weight }) => sum + weight, 0);
-  if (totalWeight === 0) return candidates[Math.floor(random * candidates.length)];
-  let remainingWeight = random * totalWeight;
-  return candidates.find(({ weight }) => {
-    remainingWeight -= weight;
-    return remainingWeight < 0;
-  });
 }

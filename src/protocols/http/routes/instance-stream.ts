@@ -20,15 +20,16 @@ import type { Instance, InstanceFilter } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
 import { toSettingsMessage } from '../../../rpc/proto-conversions.js';
 import { toJson } from '../../../rpc/proto-json.js';
+import { getAgeHeader } from '../response-writer.js';
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { serializeInstance, serializeInstances } from './instance-json.js';
 import { getPrincipal, type Request } from './request-params.js';
-import type { RouteDeps } from './route-builders.js';
+import type { DiscoveryDeps } from './route-builders.js';
 import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
 
 export function streamService(
   c: Request,
-  deps: RouteDeps,
+  deps: DiscoveryDeps,
   filter: InstanceFilter | undefined,
 ): Promise<Response> {
   const { deps: env, onFault } = deps.context;
@@ -40,7 +41,9 @@ export function streamService(
   try {
     const subscription = deps.catalogCache.watch(c.req.param('service')!, principal, () => flush());
     stream.signal.addEventListener('abort', () => subscription.stop(), { once: true });
-    waitUntilCaughtUp(subscription, encoder, env).then(() => {
+    waitUntilCaughtUp(subscription, encoder, env).then(({ staleMs }) => {
+      const { age } = getAgeHeader(staleMs);
+      if (age !== undefined && !c.env.outgoing!.headersSent) c.env.outgoing!.setHeader('age', age);
       flush = createPump(stream, subscription, encoder, fail);
       // Resume in a later event-loop iteration, so that sending ten thousand instances does not
       // block other clients.
@@ -93,7 +96,7 @@ async function waitUntilCaughtUp(
   subscription: ViewSubscription<ServiceState>,
   encoder: InstanceEventEncoder,
   { after }: Time,
-): Promise<void> {
+): Promise<ServiceState> {
   await subscription.ready();
   for (
     let waitedMs = 0;
@@ -103,6 +106,7 @@ async function waitUntilCaughtUp(
     if (waitedMs >= CATCH_UP_TIMEOUT_MS) throw behindError();
     await new Promise<void>((resolve) => void after(CATCH_UP_POLL_MS, resolve));
   }
+  return subscription.getState();
 }
 
 function behindError(): RollcallError {

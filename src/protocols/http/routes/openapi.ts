@@ -20,7 +20,7 @@ const PROTOS = join(PACKAGE_DIR, 'proto', 'rollcall', 'v1');
  * Returns the OpenAPI document as JSON. Descriptions come from the comments in the .proto files, if
  * those are installed.
  */
-export async function renderOpenApi(routes: readonly Route[]): Promise<string> {
+export async function renderOpenApi(routes: readonly Route<never>[]): Promise<string> {
   const comments = await readComments().catch(() => new Map<string, string>());
   return `${JSON.stringify(buildOpenApi(routes, comments), undefined, 1)}\n`;
 }
@@ -61,7 +61,7 @@ const NAMESPACE = { name: NAMESPACE_HEADER, in: 'header', schema: { type: 'strin
 
 type Schemas = Readonly<Record<string, JsonSchema>>;
 
-function buildOpenApi(routes: readonly Route[], comments: ProtoComments): object {
+function buildOpenApi(routes: readonly Route<never>[], comments: ProtoComments): object {
   const messageNames = new Set<string>();
   for (const { body, response } of routes) {
     collectMessageNames(body, messageNames);
@@ -98,7 +98,7 @@ function collectMessageNames(
     messageNames.add(name!);
 }
 
-function toOpenApiOperation(route: Route, schemas: Schemas): object {
+function toOpenApiOperation(route: Route<never>, schemas: Schemas): object {
   const { summary, response, media = [] } = route;
   const pathParameters = toPathParameters(route);
   const schema = typeof response === 'string' ? refTo(response) : response;
@@ -126,7 +126,7 @@ function toOpenApiOperation(route: Route, schemas: Schemas): object {
 }
 
 /** Builds the request body schema, omitting fields that the path already supplies. */
-function toRequestBody({ body, path, extraParams = {} }: Route, schemas: Schemas): object {
+function toRequestBody({ body, path, extraParams = {} }: Route<never>, schemas: Schemas): object {
   if (body === undefined) return {};
   if (body === 'bytes') return { requestBody: { content: { 'application/octet-stream': {} } } };
   const fields = Object.entries(schemas[body]!.properties!);
@@ -136,7 +136,7 @@ function toRequestBody({ body, path, extraParams = {} }: Route, schemas: Schemas
   return { requestBody: { content: { 'application/json': { schema } } } };
 }
 
-function toPathParameters({ path }: Route): object[] {
+function toPathParameters({ path }: Route<never>): object[] {
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name!);
   return names.map((name) => {
     const session = name === 'session' ? fieldSchema('GetSessionRequest', name) : undefined;

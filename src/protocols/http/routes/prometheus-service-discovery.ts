@@ -11,9 +11,9 @@ import type { Instance } from '../../../model/instance.js';
 import type { Split } from '../../../model/split.js';
 import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
-import { send } from '../response-writer.js';
+import { getAgeHeader, send } from '../response-writer.js';
 import { getPrincipal, type Request, type RequestParams } from './request-params.js';
-import type { RouteDeps } from './route-builders.js';
+import type { DiscoveryDeps } from './route-builders.js';
 
 export const TARGETS_SCHEMA: JsonSchema = {
   type: 'array',
@@ -45,15 +45,20 @@ const NO_WAIT = { after: 0, waitMs: 0 };
  */
 export async function listTargets(
   c: Request,
-  { catalogCache, context }: RouteDeps,
+  { catalogCache, context }: DiscoveryDeps,
   { service }: RequestParams,
 ): Promise<Response> {
   const lines: (string | Buffer)[] = [];
-  for (const target of await readServices(c, catalogCache, service as string | undefined)) {
+  const { services, staleMs } = await readServices(c, catalogCache, service as string | undefined);
+  for (const target of services) {
     if (target.instances.length === 0) continue;
     lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
   }
-  const headers = { 'content-type': 'application/json', 'cache-control': 'no-cache' };
+  const headers = {
+    'content-type': 'application/json',
+    'cache-control': 'no-cache',
+    ...getAgeHeader(staleMs),
+  };
   return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
 }
 
@@ -64,19 +69,26 @@ interface Service {
 
 async function readServices(
   c: Request,
-  catalogCache: RouteDeps['catalogCache'],
+  catalogCache: DiscoveryDeps['catalogCache'],
   name?: string,
-): Promise<Service[]> {
+): Promise<{ readonly services: readonly Service[]; readonly staleMs: number | undefined }> {
   if (name !== undefined) {
-    const { instances, settings } = await catalogCache.waitForChange(
+    const { instances, settings, staleMs } = await catalogCache.waitForChange(
       name,
       getPrincipal(c),
       NO_WAIT,
     );
-    return [{ instances, split: parseSplit(settings) }];
+    return { services: [{ instances, split: parseSplit(settings) }], staleMs };
   }
-  const { services, splits } = await catalogCache.waitForAnyChange(getPrincipal(c), NO_WAIT);
-  return [...services].map(([service, instances]) => ({ instances, split: splits.get(service) }));
+  const { services, splits, staleMs } = await catalogCache.waitForAnyChange(
+    getPrincipal(c),
+    NO_WAIT,
+  );
+  const toService = ([service, instances]: [string, readonly Instance[]]) => ({
+    instances,
+    split: splits.get(service),
+  });
+  return { services: [...services].map(toService), staleMs };
 }
 
 function encodeTargets({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {

@@ -32,16 +32,27 @@ import {
 export type Verb = 'GET' | 'PUT' | 'DELETE';
 export type MessageName = keyof Messages & string;
 
-/** The dependencies of route handlers. */
-export interface RouteDeps {
+/** The dependencies of the discovery routes, which members and agents both serve. */
+export interface DiscoveryDeps {
+  readonly context: Pick<CallContext, 'deps' | 'onFault'>;
+  readonly catalogCache: Pick<
+    CatalogCache,
+    'read' | 'waitForChange' | 'waitForAnyChange' | 'watch'
+  >;
+  readonly streams: EventStreamDeps;
+  /** Returns how old a state without `staleMs` may be, or undefined while it is current. */
+  readonly getStaleAgeMs?: () => number | undefined;
+}
+
+/** The dependencies of a member's route handlers. */
+export interface RouteDeps extends DiscoveryDeps {
   readonly context: CallContext;
   readonly member: MemberContext;
   readonly catalogCache: CatalogCache;
   readonly ttlRegistrations: TtlRegistrations;
-  readonly streams: EventStreamDeps;
 }
 
-export interface Route {
+export interface Route<Deps = RouteDeps> {
   readonly verb: Verb;
   /** The path under /api/v1, with {name} placeholders. */
   readonly path: string;
@@ -67,7 +78,7 @@ export interface Route {
    * applies to writes.
    */
   readonly isPrivate?: true;
-  readonly handle: (c: Request, deps: RouteDeps, query: RequestParams) => Promise<Response>;
+  readonly handle: (c: Request, deps: Deps, query: RequestParams) => Promise<Response>;
 }
 
 /** The name of a gRPC method, derived from its `<Method>Request` message. */

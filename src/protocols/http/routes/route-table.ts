@@ -9,44 +9,26 @@ import { MEMBER_OPERATIONS } from '../../../api/member-operations.js';
 import { SESSION_OPERATIONS } from '../../../api/session-operations.js';
 import { invalidArgument } from '../../../model/errors.js';
 import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
-import {
-  explainDepartures,
-  pickInstance,
-  readService,
-  registerInstance,
-  removeInstance,
-} from './instance-handlers.js';
+import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
+import { explainDepartures, registerInstance, removeInstance } from './instance-handlers.js';
 import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';
 import { deleteValue, readValue, writeValue } from './node-handlers.js';
-import { listTargets, TARGETS_SCHEMA } from './prometheus-service-discovery.js';
+import {
+  booleanParam,
+  EVENT_STREAM_MEDIA,
+  integerParam,
+  RESUME_HEADERS,
+  stringParam,
+  WATCH,
+} from './parameter-schemas.js';
 import { type RequestParams, readDuration } from './request-params.js';
 import { memberRoute, operationRoute, type Route, type RouteDeps } from './route-builders.js';
 import { readSettings, writeSettings } from './service-settings-handlers.js';
-
-const stringParam = (description: string): JsonSchema => ({ type: 'string', description });
-const booleanParam = (description: string): JsonSchema => ({ type: 'boolean', description });
-const stringListParam = (description: string): JsonSchema => ({
-  type: 'array',
-  items: { type: 'string' },
-  description,
-});
-const integerParam = (description: string): JsonSchema => ({
-  type: 'integer',
-  minimum: 0,
-  maximum: Number.MAX_SAFE_INTEGER,
-  description,
-});
 
 const AUDIT_PARAMS = {
   reason: stringParam('reason, for the audit log'),
   actor: stringParam('actor, for the audit log'),
 };
-const FILTER = {
-  state: stringListParam('STARTING, UP, DRAINING or DOWN'),
-  zone: stringParam('only instances in this zone'),
-  tag: stringListParam('NAME=VALUE; if repeated, all must match'),
-};
-const WATCH = booleanParam('stream server-sent events, like accept: text/event-stream');
 const OVERRIDE_DURATION = stringParam(
   'expires after this duration, such as 1h; otherwise it remains until removed',
 );
@@ -59,26 +41,9 @@ function convertForToUntil(params: RequestParams, { context }: RouteDeps): Reque
   return { ...otherParams, until: Math.floor(context.deps.wallMs()) + forMs };
 }
 
-const LAST_ID = stringParam('id of the last event received; the stream resumes after it');
-const RESUME_HEADERS = {
-  'last-event-id': LAST_ID,
-  'if-none-match': stringParam('etag of your cached response'),
-};
 const IF_MATCH_HEADER = {
   'if-match': stringParam('etag of a previous read; the write fails if it has changed'),
 };
-const EVENT_STREAM_MEDIA = ['text/event-stream'];
-
-const INSTANCE_LIST_SCHEMA: JsonSchema = objectSchema({
-  instances: {
-    type: 'array',
-    items: { $ref: '#/components/schemas/Instance' },
-    description: 'in registration order',
-  },
-  revision: integerParam('the list includes all changes up to this revision'),
-  changed: integerParam('revision of the last change; pass it as ?after= to wait for the next'),
-  clusterEpoch: stringParam('the cluster epoch that these revisions belong to'),
-});
 
 const DEPARTURES_SCHEMA: JsonSchema = objectSchema({
   departures: {
@@ -101,36 +66,7 @@ const SERVICE_ROUTES: readonly Route[] = [
     query: ['after', 'limit'],
     operation: CATALOG_OPERATIONS.Services,
   }),
-  {
-    verb: 'GET',
-    path: '/services/{service}',
-    response: INSTANCE_LIST_SCHEMA,
-    media: EVENT_STREAM_MEDIA,
-    headers: RESUME_HEADERS,
-    summary: 'the instances of a service; ?after=N&wait=30s waits for a change',
-    parameters: {
-      ...FILTER,
-      after: integerParam('`changed` from the last response'),
-      wait: stringParam('how long to wait for a change, such as 30s'),
-      watch: WATCH,
-    },
-    handle: readService,
-  },
-  {
-    verb: 'GET',
-    path: '/services/{service}/pick',
-    response: 'Instance',
-    summary: 'one instance that is UP, by weight; accept: text/plain returns its URL',
-    parameters: {
-      zone: FILTER.zone,
-      tag: FILTER.tag,
-      key: stringParam(
-        'routing key, such as a user ID; it sticks to one version during a traffic split',
-      ),
-    },
-    media: ['text/plain'],
-    handle: pickInstance,
-  },
+  ...INSTANCE_ROUTES,
   {
     verb: 'GET',
     path: '/services/{service}/why',
@@ -207,17 +143,6 @@ const SERVICE_ROUTES: readonly Route[] = [
     query: ['service', 'after', 'limit'],
     operation: CATALOG_OPERATIONS.Overrides,
   }),
-];
-
-const PROMETHEUS_ROUTES: readonly Route[] = [
-  {
-    verb: 'GET',
-    path: '/prometheus',
-    response: TARGETS_SCHEMA,
-    handle: listTargets,
-    summary: 'all instances for http_sd_configs; ?service=NAME for one service',
-    parameters: { service: stringParam('service name (default: all services)') },
-  },
 ];
 
 const WRITE_RESULT_SCHEMA: JsonSchema = objectSchema({
@@ -358,8 +283,3 @@ export const ROUTES: readonly Route[] = [
   ...ACTIVITY_ROUTES,
   ...OPERATOR_ROUTES,
 ];
-
-/** A plain-text listing of the routes, one per line. */
-export const ROUTES_TEXT = ROUTES.map(({ verb, path, summary }) => {
-  return `${verb.padEnd(6)} /api/v1${path.padEnd(42)} ${summary}\n`;
-}).join('');

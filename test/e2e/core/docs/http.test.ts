@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/route-table.js';
+import { formatRoutes } from '../../../../src/protocols/http/router.js';
+import { ROUTES } from '../../../../src/protocols/http/routes/route-table.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { hasCommand } from '../../../support/languages.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
@@ -58,5 +59,5 @@ async function runCurl(command: string, home: string) {
 
 test('the HTTP reference lists every route that the member serves', async () => {
   const [, list] = ROUTE_LIST_PATTERN.exec(await readFile(DOC_URL, 'utf8'))!;
-  expect(list, 'put this list into docs/reference/http.md').toBe(ROUTES_TEXT);
+  expect(list, 'put this list into docs/reference/http.md').toBe(formatRoutes(ROUTES));
 });

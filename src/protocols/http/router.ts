@@ -1,0 +1,89 @@
+/** Builds the router of the REST API from a route table, with its listing and OpenAPI document. */
+import { type Handler, Hono } from 'hono';
+import { isRollcallError, type RollcallError } from '../../model/errors.js';
+import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
+import type { HttpEnv } from './auth.js';
+import { problemResponse } from './problem-details.js';
+import { sendJson } from './response-writer.js';
+import { renderOpenApi } from './routes/openapi.js';
+import { parseQuery, type Request } from './routes/request-params.js';
+import type { DiscoveryDeps, Route } from './routes/route-builders.js';
+import { wantsEventStream } from './routes/sse-format.js';
+
+interface RouterOptions<Deps> {
+  readonly deps: Deps;
+  readonly metrics: Pick<ProtocolMetrics, 'request'>;
+  /** Returns an error if the client may not use the route at all. */
+  readonly authorize?: (route: Route<Deps>, c: Request) => RollcallError | undefined;
+  /** Responds to a request for a known path with a method that the path does not have. */
+  readonly rejectMethod: (c: Request, allowedVerbs: string) => Response;
+}
+
+export function createRouter<Deps extends DiscoveryDeps>(
+  routes: readonly Route<Deps>[],
+  options: RouterOptions<Deps>,
+): Hono<HttpEnv> {
+  const { onFault } = options.deps.context;
+  const router = new Hono<HttpEnv>();
+  router.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : onFault(error)));
+  for (const route of routes)
+    router.on(route.verb, toRoutePattern(route.path), createRouteHandler(route, options));
+  for (const { path } of routes) {
+    const verbs = routes.flatMap((route) => (route.path === path ? route.verb : [])).join(', ');
+    router.all(toRoutePattern(path), (c) => {
+      c.header('allow', verbs);
+      return options.rejectMethod(c, verbs);
+    });
+  }
+  let document: Promise<string> | undefined;
+  router.get('/openapi.json', async (c) => {
+    document ??= renderOpenApi(routes);
+    return sendJson(c, await document);
+  });
+  const listing = formatRoutes(routes);
+  router.get('/', (c) => c.text(listing));
+  return router;
+}
+
+/** Returns a plain-text listing of the routes, one per line. */
+export function formatRoutes(routes: readonly Route<never>[]): string {
+  return routes
+    .map(({ verb, path, summary }) => `${verb.padEnd(6)} /api/v1${path.padEnd(42)} ${summary}\n`)
+    .join('');
+}
+
+/**
+ * Converts an OpenAPI path to a Hono pattern. `{path}` becomes a wildcard, because a node path
+ * contains slashes.
+ */
+function toRoutePattern(path: string): string {
+  return path.replace('/{path}', '/*').replace(/\{(\w+)\}/g, ':$1');
+}
+
+/**
+ * Creates the handler for a route. Requests are recorded in metrics, except long polls and event
+ * streams, whose duration is meaningless.
+ */
+function createRouteHandler<Deps extends DiscoveryDeps>(
+  route: Route<Deps>,
+  { deps, metrics, authorize }: RouterOptions<Deps>,
+): Handler<HttpEnv> {
+  const name = `HTTP/${route.verb} ${route.path}`;
+  const { deps: env } = deps.context;
+  return async (c) => {
+    const startedMs = env.nowMs();
+    const recordRequest = (code: string) =>
+      metrics.request(name, code, (env.nowMs() - startedMs) / 1_000);
+    try {
+      const denial = authorize?.(route, c);
+      if (denial !== undefined) throw denial;
+      const query = parseQuery(c, route.parameters);
+      const response = await route.handle(c, deps, query);
+      if (query.wait === undefined && !wantsEventStream(c, query)) recordRequest('OK');
+      return response;
+    } catch (error) {
+      recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
+      throw error;
+    }
+  };
+}
