@@ -233,6 +233,10 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return readServices(this.#context, options);
   }
 
+  async cachedServices(): Promise<readonly string[]> {
+    return (await this.#diskCache?.listServices()) ?? [];
+  }
+
   instances(service: string, options: api.InstancesOptions = {}): Promise<api.InstanceList> {
     return readInstances(this.#context, service, options);
   }

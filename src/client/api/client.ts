@@ -135,6 +135,11 @@ export interface Client extends Tree, AsyncDisposable {
 
   /** Lists all services with their instance counts and health. */
   services(options?: CallOptions): Promise<readonly roll.ServiceSummary[]>;
+  /**
+   * Returns the names of the services in the disk cache, without contacting the cluster.
+   * @internal
+   */
+  cachedServices(): Promise<readonly string[]>;
   /** Returns the instances of a service, in registration order. */
   instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
   /**

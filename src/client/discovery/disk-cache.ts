@@ -4,8 +4,10 @@
  * overwritten by an older list; callers never wait for the disk; and disk errors are only logged.
  */
 import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getClusterId, isSameCluster } from '../../catalog/epoch-compare.js';
 import { toFilterKey } from '../../catalog/instance-filter.js';
@@ -90,6 +92,11 @@ export class DiskCache implements InstanceListCache {
       markDirty: () => this.#markDirty(entry),
       end: () => this.#end(entry),
     };
+  }
+
+  /** Returns the names of the cached services. An unreadable directory has none. */
+  listServices(): Promise<readonly string[]> {
+    return this.#files.listServices().catch(() => []);
   }
 
   /** Flushes all lists to disk, waiting at most CLOSE_TIMEOUT_MS. */
@@ -251,6 +258,17 @@ export class CacheFileStore {
     }
   }
 
+  /** Returns the services whose unfiltered lists have a file. It does not validate the files. */
+  async listServices(): Promise<readonly string[]> {
+    const services: string[] = [];
+    for (const name of await readdir(this.#dir)) {
+      if (!CACHE_FILE_PATTERN.test(name)) continue;
+      const service = await readServiceName(join(this.#dir, name)).catch(() => undefined);
+      if (service !== undefined && getCacheFileName({ service }) === name) services.push(service);
+    }
+    return services;
+  }
+
   /** Writes a cache file atomically. The data is durable when the promise resolves. */
   async write(cacheKey: CacheKey, cachedList: CachedInstanceList): Promise<void> {
     await makeDirectory(this.#dir, PRIVATE_DIR_MODE);
@@ -306,6 +324,16 @@ export class CacheFileStore {
   async #remove(name: string): Promise<void> {
     await rm(join(this.#dir, name), { force: true });
   }
+}
+
+/** Matches the service name, which is the first field of a cache file's metadata line. */
+const SERVICE_FIELD = /^[^\n]*\n\{"service":("(?:[^"\\]|\\.)*")/;
+const SERVICE_FIELD_BYTES_MAX = 2_048;
+
+async function readServiceName(path: string): Promise<string | undefined> {
+  const head = await text(createReadStream(path, { end: SERVICE_FIELD_BYTES_MAX }));
+  const [, quotedName] = SERVICE_FIELD.exec(head) ?? [];
+  return quotedName === undefined ? undefined : JSON.parse(quotedName);
 }
 
 async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {
