@@ -4,48 +4,29 @@
  * and responses. The `CompatApi` supplies the routes and their content.
  */
 
-import {
-  createServer,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
 import { SharedBudget } from '../../admission/fair-share.js';
 import type { Principal } from '../../api/member-fanout.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
-import type { Time } from '../../lib/environment.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_BODY_BYTES_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_STALL_TIMEOUT_MS,
 } from '../../model/limits.js';
 import type { ProtocolMetrics, ProtocolServer } from '../../server/protocol-adapter.js';
-import {
-  type Client,
-  connectionLimitError,
-  type ListenerDeps,
-  listenForClients,
-} from '../client-listener.js';
-import { SlowClientMonitor } from '../slow-clients.js';
+import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';
 import type { HostCheck } from './host-check.js';
-import { HTTP_COMPAT_IDLE_MS_MAX, HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
-import {
-  LongPollLimiter,
-  ResponseScheduler,
-  readBody,
-  serializePipelined,
-} from './request-limits.js';
+import { startHttpListener } from './http-listener.js';
+import { HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
+import { LongPollLimiter, ResponseScheduler, readBody } from './request-limits.js';
 
 /** The process that serves a compatibility API: a member or an agent. */
 export interface CompatBackend<Deps> extends ListenerDeps {
@@ -65,16 +46,6 @@ interface CompatEnv {
   Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
 }
 
-const TIMEOUTS = {
-  // A slow or idle client may not hold a connection for longer than these timeouts.
-  headersTimeout: 10_000,
-  requestTimeout: 30_000,
-  connectionsCheckingInterval: 2_000,
-  // Keep idle connections open for long: a client that reuses a connection the server has just
-  // closed gets a failed request.
-  keepAliveTimeout: HTTP_COMPAT_IDLE_MS_MAX,
-};
-const CLOSE_POLL_MS = 20;
 /** Captures the query of a request target, with its question mark. */
 const QUERY_PATTERN = /^[^?#]*(\?[^#]*)/;
 
@@ -83,58 +54,20 @@ export async function startCompatListener<Deps>(
   api: CompatApi<Deps>,
 ): Promise<ProtocolServer> {
   const dispatcher = new CompatDispatcher(context, api);
-  const slowClients = new SlowClientMonitor(
-    context.service.connections.sendBufferBudget,
-    context.time,
-  );
-  const requestListener = getRequestListener(dispatcher.app.fetch, {
-    overrideGlobalObjects: false,
-  });
-  const server = createServer(TIMEOUTS, serializePipelined(requestListener, slowClients));
-  server.timeout = HTTP_STALL_TIMEOUT_MS;
-  const listener = await listenForClients(context, {
+  const listener = await startHttpListener(context, {
     name: api.name,
-    protocols: ['http/1.1'],
-    onConnection: (client) => {
-      dispatcher.clients.set(client.socket, client);
-      client.socket.once('close', () => dispatcher.clients.delete(client.socket));
-      server.emit('connection', client.socket);
-      if (client.socket.isPaused()) client.socket.resume();
-    },
+    fetch: dispatcher.app.fetch,
+    clients: dispatcher.clients,
   });
-  // This server never listens itself; sockets are handed to it. Node.js enforces request timeouts
-  // only after the 'listening' event.
-  server.emit('listening');
   const stopBackgroundTasks = api.startBackgroundTasks?.(context.deps);
   return {
     address: listener.address,
     close: async (withinMs) => {
-      listener.close();
       stopBackgroundTasks?.();
       dispatcher.close();
-      await close(server, dispatcher.clients, { time: context.time, withinMs });
+      await listener.close(withinMs);
     },
   };
-}
-
-/**
- * Lets in-flight requests finish, then destroys the connections that are still open after
- * `withinMs`.
- */
-async function close(
-  server: Server,
-  connections: ReadonlyMap<Socket, unknown>,
-  { time, withinMs }: { readonly time: Time; readonly withinMs: number },
-): Promise<void> {
-  const deadlineMs = time.nowMs() + withinMs;
-  while (connections.size > 0 && time.nowMs() < deadlineMs) {
-    server.closeIdleConnections();
-    await new Promise<void>((resolve) => void time.after(CLOSE_POLL_MS, resolve));
-  }
-  for (const socket of connections.keys()) socket.destroy();
-  // Close the HTTP server, although it never listened, to stop its internal timer that checks
-  // connection timeouts.
-  server.close();
 }
 
 const compress = promisify(gzip);
