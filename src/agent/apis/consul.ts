@@ -1,7 +1,6 @@
 /** Consul's HTTP API on the agent. The member's routes run over the agent's catalog. */
 import { createFaultHandler } from '../../api/fault-isolation.js';
-import { extractHost, isLoopback } from '../../lib/net/address.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { RollcallError } from '../../model/errors.js';
 import { type CatalogDeps, createCatalogRoutes } from '../../protocols/consul/catalog-endpoints.js';
 import { CONSUL_PROTOCOL } from '../../protocols/consul/protocol.js';
 import { SESSION_ROUTES } from '../../protocols/consul/unsupported.js';
@@ -10,13 +9,12 @@ import {
   type CompatBackend,
   startCompatListener,
 } from '../../protocols/http-common/compat-listener.js';
-import { HostCheck } from '../../protocols/http-common/host-check.js';
-import { ConnectionLimiter } from '../../server/connection-limiter.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { createAgentRoutes } from './consul-agent-routes.js';
 import { createClusterAccess } from './consul-cluster.js';
+import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
 export interface ConsulApiOptions {
   /** A loopback address, as HOST:PORT. */
@@ -25,8 +23,6 @@ export interface ConsulApiOptions {
   readonly instances: LocalInstances;
   readonly identities: LocalIdentities;
 }
-
-const BEARER_PATTERN = /^bearer +(\S+)$/i;
 
 /** The routes that only a member serves, because they read or write its tree directly. */
 const MEMBER_ROUTES: readonly CompatRoute<unknown>[] = (
@@ -51,8 +47,6 @@ export async function startConsulApi(
   context: AgentContext,
   options: ConsulApiOptions,
 ): Promise<Listener> {
-  if (!isLoopback(extractHost(options.listen)))
-    throw invalidArgument(`cannot listen on ${options.listen}: use a loopback address`);
   return startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
@@ -65,24 +59,16 @@ export async function startConsulApi(
 }
 
 function createBackend(
-  { logger, time }: AgentContext,
+  context: AgentContext,
   { listen, catalog, identities }: ConsulApiOptions,
 ): CompatBackend<CatalogDeps> {
-  const hostCheck = new HostCheck({ service: { members: () => [] }, logger, time });
+  const { logger, time } = context;
   return {
-    listen,
-    logger,
-    time,
-    service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+    ...createListenerDeps(context, listen),
     metrics: { request: () => {}, plaintext: () => {} },
     deps: { time, catalogCache: catalog },
-    // A token does not exempt a request from the check, because it has not been verified yet.
-    hostCheck: { validate: (request) => hostCheck.validate(request, []) },
-    authenticate: async (authorization) => {
-      const token = BEARER_PATTERN.exec(authorization)?.[1];
-      if (token !== undefined) return identities.identify(token);
-      throw new RollcallError('UNAUTHENTICATED', 'authorization must be "Bearer TOKEN"');
-    },
+    hostCheck: createHostCheck(context),
+    authenticate: async (authorization) => identities.identify(parseBearerToken(authorization)),
     // The catalog and the registry authorize each operation.
     authorize: async () => {},
     onFault: createFaultHandler(logger),

@@ -34,6 +34,13 @@ const IDLE_MS = 3_600_000;
 /** How long the list of service names is reused, and how long a request for it may take. */
 const NAMES_TTL_MS = 1_000;
 
+interface ServiceNames {
+  /** The same object until the names change. */
+  readonly names: ReadonlySet<string>;
+  /** False if the cluster did not respond. The names are then those that the agent knows of. */
+  readonly isCurrent: boolean;
+}
+
 export class AgentCatalog implements CatalogReader<Principal> {
   readonly #context: AgentContext;
   readonly #identities: LocalIdentities;
@@ -41,8 +48,10 @@ export class AgentCatalog implements CatalogReader<Principal> {
   readonly #catalog: Pool<CatalogSubscription>;
   readonly #authorizers: Pool<TokenAuthorizer>;
   readonly #stopSweeping: Cancel;
-  #names: ReadonlySet<string> | undefined;
-  #namesRequest: { readonly result: Promise<ReadonlySet<string>>; expiresAtMs: number } | undefined;
+  #names: ReadonlySet<string> = new Set();
+  /** The services in the disk cache, which is listed once for each outage. */
+  #cachedNames: Promise<readonly string[]> | undefined;
+  #namesRequest: { readonly result: Promise<ServiceNames>; expiresAtMs: number } | undefined;
   #isClosed = false;
 
   constructor(context: AgentContext, identities: LocalIdentities) {
@@ -99,30 +108,22 @@ export class AgentCatalog implements CatalogReader<Principal> {
   }
 
   /** Returns the spelling under which a service is registered, for case-insensitive protocols. */
-  async resolveServiceName(name: string, principal: Principal): Promise<string> {
+  async resolveServiceName(name: string): Promise<string> {
     requireServiceName(name);
-    if (this.#services.peek(name)?.hasInstances) return name;
+    if (this.hasInstances(name)) return name;
+    const { names } = await this.readServiceNames();
+    if (names.has(name)) return name;
     const lowerCaseName = name.toLowerCase();
-    const names = await this.readServiceNames().catch(() => undefined);
-    if (names?.has(name)) return name;
-    const subscribed = [...this.#services].filter(({ hasInstances }) => hasInstances);
-    const spelling = [...(names ?? []), ...subscribed.map(({ service }) => service)].find(
-      (candidate) => candidate.toLowerCase() === lowerCaseName,
-    );
-    if (spelling !== undefined || names !== undefined || name === lowerCaseName)
-      return spelling ?? name;
-    // The disk cache cannot list its services, so try the two likely spellings.
-    return this.read(name, principal).then(
-      () => name,
-      () => lowerCaseName,
-    );
+    return [...names].find((candidate) => candidate.toLowerCase() === lowerCaseName) ?? name;
   }
 
-  /**
-   * Returns the names of the services that the agent's token can list: the same object until they
-   * change, and the last known ones while the cluster is down. Rejects if none are known.
-   */
-  readServiceNames(): Promise<ReadonlySet<string>> {
+  /** Returns whether the service is subscribed to and has instances. */
+  hasInstances(service: string): boolean {
+    return this.#services.peek(service)?.hasInstances === true;
+  }
+
+  /** Returns the names of the services that the agent's token can list. Never rejects. */
+  readServiceNames(): Promise<ServiceNames> {
     const { time } = this.#context;
     if (this.#namesRequest === undefined || time.nowMs() >= this.#namesRequest.expiresAtMs) {
       const result = this.#fetchNames().finally(() => {
@@ -146,17 +147,19 @@ export class AgentCatalog implements CatalogReader<Principal> {
     for (const pool of [this.#services, this.#catalog, this.#authorizers]) pool.close();
   }
 
-  async #fetchNames(): Promise<ReadonlySet<string>> {
-    try {
-      if (this.#isOutage()) throw new RollcallError('UNAVAILABLE', 'the cluster is unreachable');
-      const services = await this.#context.client.services({ timeoutMs: NAMES_TTL_MS });
-      const names = new Set(services.map(({ service }) => service));
-      if (this.#names === undefined || !isDeepStrictEqual(this.#names, names)) this.#names = names;
-    } catch (cause) {
-      const text = `the agent cannot list the services: ${(cause as Error).message}`;
-      if (this.#names === undefined) throw new RollcallError('UNAVAILABLE', text, { cause });
-    }
-    return this.#names;
+  async #fetchNames(): Promise<ServiceNames> {
+    const { client } = this.#context;
+    const services = this.#isOutage()
+      ? undefined
+      : await client.services({ timeoutMs: NAMES_TTL_MS }).catch(() => undefined);
+    const names = new Set(services?.map(({ service }) => service) ?? this.#names);
+    if (services === undefined) {
+      this.#cachedNames ??= client.cachedServices();
+      for (const name of await this.#cachedNames) names.add(name);
+      for (const { service, hasInstances } of this.#services) if (hasInstances) names.add(service);
+    } else this.#cachedNames = undefined;
+    if (!isDeepStrictEqual(this.#names, names)) this.#names = names;
+    return { names: this.#names, isCurrent: services !== undefined };
   }
 
   *#getViews(): Generator<SharedView<object>> {

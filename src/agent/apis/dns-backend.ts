@@ -1,0 +1,57 @@
+/**
+ * The DNS backend of an agent. DNS carries no token, so every query reads with the agent's own. A
+ * name is reported as nonexistent only if the cluster has just confirmed the list of services.
+ */
+import type { Principal } from '../../api/member-fanout.js';
+import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { RollcallError } from '../../model/errors.js';
+import type { DnsBackend, ResolvedName } from '../../protocols/dns/backend.js';
+import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
+import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';
+import type { AgentCatalog } from '../catalog/agent-catalog.js';
+
+const toIndex = memoizeWeak(
+  (names: ReadonlySet<string>): ServiceIndex => new ServiceNameTable(names).filter(() => true),
+);
+
+export class AgentDnsBackend implements DnsBackend {
+  readonly #catalog: AgentCatalog;
+  readonly #listenHost: string;
+  #index = toIndex(new Set());
+
+  constructor(catalog: AgentCatalog, listenHost: string) {
+    this.#catalog = catalog;
+    this.#listenHost = listenHost;
+  }
+
+  async resolveName(name: string): Promise<ResolvedName> {
+    // Queries for a service that has instances cost the cluster nothing, and never wait for it.
+    const knownName = parseName(name, this.#index);
+    if (knownName?.type === 'service' && this.#catalog.hasInstances(knownName.service)) {
+      // `canary.web` may have become a service of its own, which takes precedence over the tag.
+      if (knownName.selector !== '') void this.#refreshIndex();
+      return knownName;
+    }
+    const isCurrent = await this.#refreshIndex();
+    const parsedName = parseName(name, this.#index);
+    if (parsedName !== undefined) return parsedName;
+    if (isCurrent) return 'absent';
+    throw new RollcallError('NO_QUORUM', `the cluster cannot confirm that "${name}" is unknown`);
+  }
+
+  readService(service: string, principal: Principal): Promise<ServiceState> {
+    return this.#catalog.read(service, principal);
+  }
+
+  getNameServers(): readonly string[] {
+    return [this.#listenHost];
+  }
+
+  /** Resolves to whether the cluster has confirmed the names. */
+  async #refreshIndex(): Promise<boolean> {
+    const { names, isCurrent } = await this.#catalog.readServiceNames();
+    this.#index = toIndex(names);
+    return isCurrent;
+  }
+}

@@ -1,0 +1,67 @@
+/** The agent's DNS listener. It serves the same zones as a member with Consul's API enabled. */
+import type { Socket } from 'node:net';
+import { Counter } from 'prom-client';
+import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
+import { listenForClients } from '../../protocols/client-listener.js';
+import { DnsHandler } from '../../protocols/dns/handler.js';
+import { listenUdp, serveTcpConnection } from '../../protocols/dns/sockets.js';
+import { SlowClientMonitor } from '../../protocols/slow-clients.js';
+import type { AgentCatalog } from '../catalog/agent-catalog.js';
+import type { AgentContext, Listener } from '../context.js';
+import { AgentDnsBackend } from './dns-backend.js';
+import { createListenerDeps } from './listener.js';
+
+interface DnsOptions {
+  readonly listen: string;
+  readonly catalog: AgentCatalog;
+}
+
+export async function startDns(
+  context: AgentContext,
+  { listen, catalog }: DnsOptions,
+): Promise<Listener> {
+  const { time, logger } = context;
+  const listenerDeps = createListenerDeps(context, listen);
+  const queries = new Counter({
+    name: 'rollcall_agent_dns_queries_total',
+    help: 'DNS queries, by result: answered, refused, failed because the catalog is unavailable, or ignored because of rate limiting.',
+    labelNames: ['result'],
+    registers: [context.metrics],
+  });
+  const handler = new DnsHandler({
+    backend: new AgentDnsBackend(catalog, extractHost(listen)),
+    metrics: { dnsQuery: (result) => queries.inc({ result }) },
+    logger,
+    enabledProtocols: ['consul'],
+    deps: time,
+  });
+  const slowClients = new SlowClientMonitor(
+    listenerDeps.service.connections.sendBufferBudget,
+    time,
+  );
+  const tcpSockets = new Set<Socket>();
+  const listener = await listenForClients(listenerDeps, {
+    name: 'dns',
+    isPlaintextOnly: true,
+    onConnection: ({ socket, error }) => {
+      const address = unmapIpv4(socket.remoteAddress ?? '');
+      if (error !== undefined || !handler.clientLimiter.isAllowed(address))
+        return void socket.destroy();
+      tcpSockets.add(socket);
+      socket.once('close', () => tcpSockets.delete(socket));
+      void serveTcpConnection(handler, { socket, address }, slowClients);
+    },
+  });
+  const udpSockets = await listenUdp(handler, listener.address).catch((error: unknown) => {
+    listener.close();
+    throw error;
+  });
+  return {
+    address: listener.address,
+    close: async () => {
+      listener.close();
+      for (const socket of udpSockets) socket.close();
+      for (const socket of tcpSockets) socket.destroy();
+    },
+  };
+}

@@ -1,0 +1,122 @@
+/** The agent's HTTP listener: the read and watch routes of the REST API, metrics and probes. */
+import type { Socket } from 'node:net';
+import { Hono, type MiddlewareHandler } from 'hono';
+import { Counter } from 'prom-client';
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import { SharedTicker } from '../../api/shared-ticker.js';
+import { unmapIpv4 } from '../../lib/net/address.js';
+import { isRollcallError } from '../../model/errors.js';
+import type { Client, ListenerDeps } from '../../protocols/client-listener.js';
+import type { HttpEnv } from '../../protocols/http/auth.js';
+import { problemResponse } from '../../protocols/http/problem-details.js';
+import { createRouter } from '../../protocols/http/router.js';
+import type { Request } from '../../protocols/http/routes/request-params.js';
+import { startHttpListener } from '../../protocols/http-common/http-listener.js';
+import { LongPollLimiter, ResponseScheduler } from '../../protocols/http-common/request-limits.js';
+import type { AgentCatalog } from '../catalog/agent-catalog.js';
+import type { AgentContext, Listener } from '../context.js';
+import type { LocalIdentities } from '../local-instances.js';
+import { AGENT_ROUTES, type AgentRouteDeps, createMembersOnlyError } from './http-routes.js';
+import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
+
+export interface HttpApiOptions {
+  /** A loopback address, as HOST:PORT. */
+  readonly listen: string;
+  readonly catalog: AgentCatalog;
+  readonly identities: LocalIdentities;
+  /** Returns the reason why the agent is not ready, or undefined if it is. */
+  getReadiness(): string | undefined;
+}
+
+type SendBufferBudget = ListenerDeps['service']['connections']['sendBufferBudget'];
+
+const GUIDE = `This is a Rollcall agent. /api/v1 lists the routes of its REST API.
+/metrics is for Prometheus, /livez and /readyz are for probes.
+`;
+
+export async function startHttpApi(
+  context: AgentContext,
+  options: HttpApiOptions,
+): Promise<Listener> {
+  const listenerDeps = createListenerDeps(context, options.listen);
+  const { sendBufferBudget } = listenerDeps.service.connections;
+  const clients = new Map<Socket, Client>();
+  const onFault = createFaultHandler(context.logger);
+  const app = new Hono<HttpEnv>();
+  app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : onFault(error)));
+  app.get('/livez', (c) => c.text('ok\n'));
+  app.get('/readyz', (c) => {
+    const reason = options.getReadiness();
+    return reason === undefined ? c.text('ok\n') : c.text(`${reason}\n`, 503);
+  });
+  app.use(createClientMiddleware(context, options, clients, sendBufferBudget));
+  app.get('/', (c) => c.text(GUIDE));
+  app.get('/metrics', async (c) => {
+    const { metrics } = context;
+    return c.body(await metrics.metrics(), 200, { 'content-type': metrics.contentType });
+  });
+  app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget));
+  app.notFound(rejectRoute);
+  return startHttpListener(listenerDeps, { name: 'http', fetch: app.fetch, clients });
+}
+
+function rejectRoute(c: Request): Response {
+  return problemResponse(c, createMembersOnlyError(`${c.req.method} ${c.req.path}`));
+}
+
+function createApi(
+  context: AgentContext,
+  catalog: AgentCatalog,
+  sendBufferBudget: SendBufferBudget,
+): Hono<HttpEnv> {
+  const { time, logger } = context;
+  const requests = new Counter({
+    name: 'rollcall_agent_http_requests_total',
+    help: 'Requests to the REST API, except long polls and event streams, by route and error code.',
+    labelNames: ['method', 'code'],
+    registers: [context.metrics],
+  });
+  const deps: AgentRouteDeps = {
+    agent: context,
+    context: { deps: time, onFault: createFaultHandler(logger) },
+    catalogCache: catalog,
+    streams: {
+      deps: time,
+      // The catalog ends the watches of a token that loses its permission, so streams need not
+      // reconnect when the rules change.
+      access: { rulesVersion: {} },
+      ticker: new SharedTicker(time),
+      longPollLimiter: new LongPollLimiter(),
+      sendBufferBudget,
+    },
+  };
+  return createRouter(AGENT_ROUTES, {
+    deps,
+    metrics: { request: (method, code) => requests.inc({ method, code }) },
+    rejectMethod: rejectRoute,
+  });
+}
+
+/** Creates the middleware that admits and identifies the client of every request but probes. */
+function createClientMiddleware(
+  context: AgentContext,
+  { identities: localIdentities }: HttpApiOptions,
+  clients: ReadonlyMap<Socket, Client>,
+  sendBufferBudget: SendBufferBudget,
+): MiddlewareHandler<HttpEnv> {
+  const hostCheck = createHostCheck(context);
+  const responseScheduler = new ResponseScheduler(context.time, sendBufferBudget);
+  return async (c, next) => {
+    const request = c.env.incoming!;
+    const error = clients.get(request.socket)?.error ?? hostCheck.validate(request);
+    if (error !== undefined) throw error;
+    const { authorization } = request.headers;
+    const address = unmapIpv4(request.socket.remoteAddress ?? '');
+    const identities = [`ip:${address}`];
+    const hasCredential = authorization !== undefined;
+    if (hasCredential) identities.push(localIdentities.identify(parseBearerToken(authorization)));
+    c.set('client', { identities, address, isLocalClient: true, hasCredential, expiresAt: 0 });
+    c.set('responseScheduler', responseScheduler);
+    await next();
+  };
+}

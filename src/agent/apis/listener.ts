@@ -1,0 +1,41 @@
+/** The parts that the listeners of the agent's local APIs share. */
+import type { IncomingMessage } from 'node:http';
+import { extractHost, isLoopback } from '../../lib/net/address.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import type { ListenerDeps } from '../../protocols/client-listener.js';
+import { HostCheck } from '../../protocols/http-common/host-check.js';
+import { ConnectionLimiter } from '../../server/connection-limiter.js';
+import type { AgentContext } from '../context.js';
+
+const BEARER_PATTERN = /^bearer +(\S+)$/i;
+
+/** Throws INVALID_ARGUMENT unless `listen` is a loopback address. */
+export function createListenerDeps({ logger, time }: AgentContext, listen: string): ListenerDeps {
+  if (!isLoopback(extractHost(listen)))
+    throw invalidArgument(`cannot listen on ${listen}: use a loopback address`);
+  return {
+    listen,
+    logger,
+    time,
+    service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+    metrics: { plaintext: () => {} },
+  };
+}
+
+/** Creates the check against DNS rebinding. A token is no exemption, since it is unverified. */
+export function createHostCheck({ logger, time }: AgentContext) {
+  const hostCheck = new HostCheck({ service: { members: () => [] }, logger, time });
+  return {
+    validate: (request: Pick<IncomingMessage, 'headers' | 'socket'>): RollcallError | undefined => {
+      if (hostCheck.validate(request, []) === undefined) return undefined;
+      const text = 'the Host header does not name this machine: use localhost or an IP address';
+      return new RollcallError('DENIED', text, { reason: 'HOST_NOT_ALLOWED' });
+    },
+  };
+}
+
+export function parseBearerToken(authorization: string): string {
+  const token = BEARER_PATTERN.exec(authorization)?.[1];
+  if (token !== undefined) return token;
+  throw new RollcallError('UNAUTHENTICATED', 'authorization must be "Bearer TOKEN"');
+}
