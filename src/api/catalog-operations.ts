@@ -40,6 +40,8 @@ import {
   parseUpdateRequest,
   toDeregisterCommand,
   toRegisteredInstance,
+  toRemoveCheckCommand,
+  toSetMaintenanceCommand,
 } from './registration.js';
 import { toStatResponse } from './tree-operations.js';
 
@@ -72,6 +74,14 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
 const reportCheck: Operation<wire.ReportCheckRequest, never>['toRequest'] = (message, header) =>
   toWriteRequest(parseReportCheckRequest(message), header);
 
+const removeCheck: Operation<wire.RemoveCheckRequest, never>['toRequest'] = (message, header) =>
+  toWriteRequest(toRemoveCheckCommand(message), header);
+
+const setMaintenance: Operation<wire.SetMaintenanceRequest, never>['toRequest'] = (
+  message,
+  header,
+) => toWriteRequest(toSetMaintenanceCommand(message), header);
+
 /**
  * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
  * draining.
@@ -96,6 +106,8 @@ export const SESSION_REGISTRATION_OPERATIONS = {
   register,
   updateInstance,
   reportCheck: { toRequest: reportCheck },
+  removeCheck: { toRequest: removeCheck },
+  setMaintenance: { toRequest: setMaintenance },
 };
 
 const STATIC_ONLY_MESSAGE =

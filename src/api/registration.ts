@@ -18,7 +18,7 @@ import type { RegisteredOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { applyExtensionSpec } from '../model/extension-changes.js';
 import type { CheckReport } from '../model/health-check.js';
-import type { PutCheck } from '../model/health-commands.js';
+import type { PutCheck, RemoveCheck, SetMaintenance } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
 import { MIRRORED_FROM, type ProtocolData } from '../model/instance-extension.js';
@@ -157,6 +157,18 @@ export function toPutCheckCommand(
   incarnation: Revision,
 ): PutCheck {
   return { kind: 'putCheck', service, id, incarnation, check };
+}
+
+export function toRemoveCheckCommand(message: wire.RemoveCheckRequest): RemoveCheck {
+  const { service, id, checkId } = message;
+  const incarnation = asRevision(message.incarnation);
+  return { kind: 'removeCheck', service, id, incarnation, checkId };
+}
+
+export function toSetMaintenanceCommand(message: wire.SetMaintenanceRequest): SetMaintenance {
+  const { service, id, enabled: isEnabled, reason } = message;
+  const incarnation = asRevision(message.incarnation);
+  return { kind: 'setMaintenance', service, id, incarnation, isEnabled, reason };
 }
 
 export function toDeregisterCommand(message: wire.DeregisterRequest): Deregister {

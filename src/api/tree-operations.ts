@@ -49,7 +49,11 @@ export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     ({ path }) => checkPath(path) ?? { type: 'get', path },
     ({ node }, { withProtocolData }) => ({
       node: node && toNodeMessage(node),
-      protocolData: withProtocolData ? node?.extension?.protocolData : undefined,
+      ...(withProtocolData && {
+        protocolData: node?.extension?.protocolData,
+        override: node?.override,
+        health: node?.extension?.health,
+      }),
     }),
   ),
   List: readOperation(

@@ -731,6 +731,24 @@ export interface ReportCheckResponse {
   readonly revision: number;
 }
 
+export interface RemoveCheckRequest {
+  readonly service: string;
+  readonly id: string;
+  /** The incarnation of the registration. If it does not match, the request fails with REPLACED. */
+  readonly incarnation: number;
+  readonly checkId: string;
+}
+
+export interface SetMaintenanceRequest {
+  readonly service: string;
+  readonly id: string;
+  /** The incarnation of the registration. If it does not match, the request fails with REPLACED. */
+  readonly incarnation: number;
+  /** If true, the instance is DOWN until maintenance mode is ended, or it registers again. */
+  readonly enabled: boolean;
+  readonly reason: string;
+}
+
 export interface RegisterTtlRequest {
   readonly service: string;
   /** Instance ID. Default: <address>-<port>. */

@@ -136,6 +136,7 @@ export interface Messages {
   RegisterStreamResponse: catalog.RegisterStreamResponse;
   RegisterTtlRequest: catalog.RegisterTtlRequest;
   RegisterTtlResponse: catalog.RegisterTtlResponse;
+  RemoveCheckRequest: catalog.RemoveCheckRequest;
   RemoveNamespaceRequest: cluster.RemoveNamespaceRequest;
   RemoveNamespaceResponse: cluster.RemoveNamespaceResponse;
   RemoveRuleRequest: access.RemoveRuleRequest;
@@ -156,6 +157,7 @@ export interface Messages {
   SessionEnded: sessions.SessionEnded;
   SessionInfo: sessions.SessionInfo;
   SetAclRequest: tree.SetAclRequest;
+  SetMaintenanceRequest: catalog.SetMaintenanceRequest;
   SetOverrideRequest: catalog.SetOverrideRequest;
   SetOverrideResponse: catalog.SetOverrideResponse;
   SetQuotaRequest: tree.SetQuotaRequest;

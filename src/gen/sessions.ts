@@ -8,9 +8,11 @@ import type {
   InstancesResponse,
   RegisterRequest,
   RegisterResponse,
+  RemoveCheckRequest,
   ReportCheckRequest,
   ServicesRequest,
   ServicesResponse,
+  SetMaintenanceRequest,
   UpdateInstanceRequest,
 } from './catalog.js';
 import type { ErrorDetail } from './errors.js';
@@ -218,6 +220,12 @@ export interface StreamOperation {
   readonly history: HistoryRequest | undefined;
   /** Reports a health check of an instance that this session registered. The result is `done`. */
   readonly reportCheck: ReportCheckRequest | undefined;
+  /** Removes a health check of an instance that this session registered. The result is `done`. */
+  readonly removeCheck: RemoveCheckRequest | undefined;
+  /** Starts or ends the maintenance mode of such an instance. The result is `done`. */
+  readonly setMaintenance: SetMaintenanceRequest | undefined;
+  /** Like Sessions.Get, but needs no permission for the stream's own session. */
+  readonly getSession: GetSessionRequest | undefined;
   /**
    * For a watch: omits service instances that do not match the filter. A changed instance may be
    * reported anyway, because it may have matched before, so the client must filter too.
@@ -245,7 +253,10 @@ export interface StreamOperation {
     | 'getAcl'
     | 'setAcl'
     | 'history'
-    | 'reportCheck';
+    | 'reportCheck'
+    | 'removeCheck'
+    | 'setMaintenance'
+    | 'getSession';
 }
 
 export interface StreamResponse {
@@ -322,6 +333,7 @@ export interface OperationResponse {
   readonly instances: InstancesResponse | undefined;
   readonly getAcl: GetAclResponse | undefined;
   readonly history: HistoryResponse | undefined;
+  readonly getSession: GetSessionResponse | undefined;
   /** The revision at which the operation completed, for operations that have no other result. */
   readonly done: number | undefined;
   /** Name of the oneof field that is set. */
@@ -339,5 +351,6 @@ export interface OperationResponse {
     | 'instances'
     | 'getAcl'
     | 'history'
+    | 'getSession'
     | 'done';
 }

@@ -297,7 +297,7 @@ export interface GetRequest {
   readonly consistency: number;
   /** For session-consistency reads: the minimum revision that the member must have applied. */
   readonly minRevision: number;
-  /** For `rollcall mirror`: if true, the response has the instance's `protocol_data`. */
+  /** If true, the response has the instance's `protocol_data`, `override` and `health`. */
   readonly withProtocolData: boolean;
 }
 
@@ -307,6 +307,8 @@ export interface GetResponse {
   readonly revision: number;
   /** Set if it was requested, and the node is an instance that has any. */
   readonly protocolData: ProtocolData | undefined;
+  readonly override: Override | undefined;
+  readonly health: InstanceHealth | undefined;
 }
 
 /** The fields of a registration that only one protocol has, such as Eureka's VIP addresses. */

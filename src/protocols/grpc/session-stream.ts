@@ -21,7 +21,7 @@ import {
   toWriteRequest,
 } from '../../api/operation.js';
 import { resolveClientAddress } from '../../api/registration.js';
-import { SESSION_STREAM_OPERATIONS } from '../../api/session-operations.js';
+import { SESSION_OPERATIONS, SESSION_STREAM_OPERATIONS } from '../../api/session-operations.js';
 import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree-operations.js';
 import { SharedFilter } from '../../catalog/shared-watch-filter.js';
 import type * as wire from '../../gen/index.js';
@@ -355,6 +355,9 @@ const OPERATIONS: {
   register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
   updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
   reportCheck: SESSION_REGISTRATION_OPERATIONS.reportCheck,
+  removeCheck: SESSION_REGISTRATION_OPERATIONS.removeCheck,
+  setMaintenance: SESSION_REGISTRATION_OPERATIONS.setMaintenance,
+  getSession: { ...SESSION_OPERATIONS.Get, field: 'getSession' },
   deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };
 
