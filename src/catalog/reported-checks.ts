@@ -21,6 +21,8 @@ export class ReportedChecks {
   readonly #desired = new Map<string, CheckReport>();
   readonly #written = new Map<string, CheckReport>();
 
+  readonly #removedIds = new Set<string>();
+
   constructor(initial: readonly CheckReport[]) {
     for (const check of initial) this.#desired.set(check.id, check);
   }
@@ -34,6 +36,20 @@ export class ReportedChecks {
     return this.all.filter((check) => this.#written.get(check.id) !== check);
   }
 
+  /** The IDs of removed checks that may still be in the catalog. */
+  get removedIds(): readonly string[] {
+    return [...this.#removedIds];
+  }
+
+  remove(id: string): void {
+    if (this.#desired.delete(id)) this.#removedIds.add(id);
+  }
+
+  markRemoved(id: string): void {
+    this.#written.delete(id);
+    this.#removedIds.delete(id);
+  }
+
   /** Validates and records a result. Returns the result that is now in force for its check. */
   record(input: CheckInput): CheckReport | RollcallError {
     const previous = this.#desired.get(input.id);
@@ -43,6 +59,7 @@ export class ReportedChecks {
     if (error !== undefined) return error;
     if (previous?.status === check.status && previous.kind === check.kind) return previous;
     this.#desired.set(check.id, check);
+    this.#removedIds.delete(check.id);
     return check;
   }
 

@@ -170,6 +170,16 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return this.#closePromise;
   }
 
+  detach(): Promise<void> {
+    this.#closePromise ??= this.#registrations.detach().then(() => this.#close());
+    return this.#closePromise;
+  }
+
+  async pruneResumed(options: api.PruneResumedOptions = {}): Promise<void> {
+    checkOptions('pruneResumed', options);
+    await this.#registrations.pruneResumed(options);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }

@@ -16,7 +16,8 @@ import { check, checkOptions, checkText } from './core/validate-arguments.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';
 
 /** Validated client configuration with all defaults applied. See `ClientOptions` for the fields. */
-export interface ClientConfig extends Pick<ClientOptions, 'token' | 'insecure' | 'signal'> {
+export interface ClientConfig
+  extends Pick<ClientOptions, 'token' | 'insecure' | 'signal' | 'sessionStore'> {
   readonly timeoutMs: number;
   readonly learnMembers: boolean;
   readonly failFast: boolean;
@@ -74,6 +75,7 @@ export function resolveClientConfig(options: ClientOptions): ClientConfig {
     token,
     insecure,
     signal,
+    sessionStore: options.sessionStore,
     root: new PathPrefix(root),
     zone: locality?.zone,
     namespace,

@@ -42,3 +42,17 @@ export interface TtlSession extends Pick<SessionInfo, 'id' | 'timeoutMs' | 'last
   /** The identities of the last request that changed the registration. */
   readonly identities: readonly string[];
 }
+
+const AGENT_LABEL_PREFIX = 'agent ';
+
+/** Returns the label of the sessions of a host's agent. */
+export function formatAgentLabel(host: string): string {
+  return AGENT_LABEL_PREFIX + host;
+}
+
+/** Returns the host of an agent's session, or undefined for any other label. */
+export function parseAgentLabel(label: string): string | undefined {
+  const host = label.slice(AGENT_LABEL_PREFIX.length);
+  // The default label of a program named `agent` is "agent pid 1 on HOST".
+  return label.startsWith(AGENT_LABEL_PREFIX) && /^\S+$/.test(host) ? host : undefined;
+}

@@ -95,7 +95,8 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly sessionTimeoutMs?: number | undefined;
   /**
-   * How long the instance stays registered after this process dies, in milliseconds. Default: 2000.
+   * How long the instance stays registered after this process dies, in milliseconds. With 0, only
+   * the session timeout applies. Default: 2000.
    */
   readonly graceMs?: number | undefined;
   /**
@@ -109,6 +110,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    * @internal
    */
   readonly protocolData?: ProtocolData | undefined;
+  /**
+   * If set, the instance starts in maintenance mode, with this reason.
+   * @internal
+   */
+  readonly maintenance?: string | undefined;
   /**
    * The instance's health checks. An entry with a `probe` is run periodically, and the instance is
    * STARTING until each of those has passed. An entry with a `status` is a first result, which is
@@ -157,6 +163,17 @@ export interface Registration extends AsyncDisposable {
    * the next registration or report.
    */
   reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
+  /**
+   * Removes a check that was reported earlier, and resolves with the updated instance. An unknown
+   * ID changes nothing. A periodic check adds itself again with its next result.
+   */
+  removeCheck(id: string, options?: CallOptions): Promise<Instance>;
+  /**
+   * Starts maintenance mode, in which the instance is DOWN, or ends it if `reason` is undefined.
+   * Like `setState`, a change that cannot be written in time is kept, and sent with the next
+   * registration or call of this method.
+   */
+  setMaintenance(reason: string | undefined, options?: CallOptions): Promise<Instance>;
   /**
    * Milliseconds until all clients know that the instance is draining, as reported by the cluster
    * when the drain started. It is 250 if all clients use streams, and up to 20000 if some poll.

@@ -68,7 +68,41 @@ export interface ClientOptions {
   readonly logger?: ClientLogger | undefined;
   /** Closes the client when aborted. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Stores the session of this client's registrations, so that a later process can resume it and
+   * adopt its instances. All registrations must have the same `sessionTimeoutMs` and `graceMs`.
+   * @internal
+   */
+  readonly sessionStore?: SessionStore | undefined;
 }
+
+/**
+ * A session in JSON-serializable form. It is a credential, so keep it private.
+ * @internal
+ */
+export interface StoredSession {
+  /** The session secret, in hexadecimal. */
+  readonly secret: string;
+  readonly clusterEpoch: string;
+}
+
+/**
+ * Durable storage for one session.
+ * @internal
+ */
+export interface SessionStore {
+  /** Called once, by `connect`. */
+  load(): StoredSession | undefined;
+  /** Replaces or deletes the session. While this fails, `register` fails with UNAVAILABLE. */
+  save(session: StoredSession | undefined): Promise<void>;
+}
+
+/**
+ * Options for `Client.pruneResumed`.
+ * @internal
+ */
+export type PruneResumedOptions = CallOptions &
+  Pick<roll.RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
 
 /** Exponential backoff between connection attempts. */
 export interface RetryPolicy {
@@ -123,6 +157,17 @@ export interface Client extends Tree, AsyncDisposable {
   ready(options?: CallOptions): Promise<Client>;
   /** Closes the client: deregisters its instances, closes its sessions and ends all iterators. */
   close(): Promise<void>;
+  /**
+   * Like `close`, but leaves the instances registered until their sessions expire or are resumed.
+   * @internal
+   */
+  detach(): Promise<void>;
+  /**
+   * Deregisters the instances of the resumed session that `register` has not adopted. It opens the
+   * session if necessary, which then stays open until the client closes. Needs a `sessionStore`.
+   * @internal
+   */
+  pruneResumed(options?: PruneResumedOptions): Promise<void>;
 
   /** Opens a new session, which can own ephemeral nodes. */
   session(options?: SessionOptions): Promise<Session>;

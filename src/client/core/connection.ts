@@ -96,6 +96,8 @@ export class Connection {
   #pausedUntilMs = 0;
   #lastUsedAtMs: number;
   #isAwaitingClusterCheck = false;
+  /** If true, `close` leaves the session open. */
+  isDetached = false;
 
   constructor(options: ConnectionOptions) {
     const { clientState, time, session, label, entropy, log } = options;
@@ -196,7 +198,7 @@ export class Connection {
     this.#state = 'closing';
     this.#outbox.giveUpAll(clientClosedError);
     this.watches.closeAll();
-    const request = this.sessionManager.createCloseRequest();
+    const request = this.isDetached ? undefined : this.sessionManager.createCloseRequest();
     if (request !== undefined) {
       const operation = new Operation(request, CLOSE_TIMEOUT_MS);
       const responsePromise = operation.createPromise();
@@ -299,6 +301,7 @@ export class Connection {
       // Use the maximum timeout. If a busy member timed out the handshake, the retry would block
       // all queued calls again.
       const timeoutMs = REQUEST_TIMEOUT_MS_MAX;
+      sessionManager.dropStoredIfForeign(this.seen.clusterEpoch);
       messages.push({ id, seq: 0, timeoutMs, ...sessionManager.startHandshake(id, nowMs) });
       return messages;
     }
@@ -344,13 +347,25 @@ export class Connection {
     }
   }
 
-  #onHandshakeResponse(response: wire.OperationResponse): void {
-    if (response.open !== undefined) {
-      this.sessionManager.onHandshakeAccepted(response.open, this.#time.nowMs());
-      this.#scheduleFlush();
-      return;
+  #onHandshakeAccepted(response: wire.OpenSessionResponse): void {
+    const { sessionManager } = this;
+    // A client with one endpoint learns the cluster epoch only from its first response.
+    if (sessionManager.dropStoredIfForeign(this.seen.clusterEpoch)) return this.#restart(0);
+    if (sessionManager.config.isResumable === true) {
+      if (sessionManager.id === undefined) this.#outbox.resumeAfter(response.lastSeq);
+      // Another process has written in the session, so this one's numbers are no longer valid.
+      else if (!this.#outbox.hasAssigned(response.lastSeq)) return this.#loseSession(movedError());
     }
+    sessionManager.onHandshakeAccepted(response, this.#time.nowMs());
+    this.#scheduleFlush();
+  }
+
+  #onHandshakeResponse(response: wire.OperationResponse): void {
+    if (response.open !== undefined) return this.#onHandshakeAccepted(response.open);
     const detail = response.error;
+    // The stored session belongs to another namespace.
+    if (detail?.code === 'WRONG_SECRET' && this.sessionManager.dropStored())
+      return this.#restart(0);
     const errorAction = detail === undefined ? 'resend' : classifyErrorResponse(detail, true);
     const waitMs = Math.max(
       detail?.retryAfterMs ?? 0,
@@ -466,8 +481,7 @@ export class Connection {
       this.sessionManager.onMoved(this.#time.nowMs())
     ) {
       this.#restart(this.#getBackoffMs(2));
-    } else
-      this.#loseSession(new RollcallError('MOVED', 'the session was attached by another process'));
+    } else this.#loseSession(movedError());
   }
 
   #loseSession(error: RollcallError, waitMs = 0): void {
@@ -579,4 +593,8 @@ export class Connection {
     }
     this.#timer.fireBy(Math.min(...deadlines));
   }
+}
+
+function movedError(): RollcallError {
+  return new RollcallError('MOVED', 'the session was attached by another process');
 }

@@ -111,6 +111,17 @@ export class Outbox {
     return ++this.#lastId;
   }
 
+  /** Returns true if this outbox has assigned the sequence number, or it is 0. */
+  hasAssigned(seq: number): boolean {
+    return seq < this.#nextSeq;
+  }
+
+  /** Continues the numbering of a resumed session. No write may have a sequence number yet. */
+  resumeAfter(lastSeq: number): void {
+    this.#nextSeq = lastSeq + 1;
+    this.ackedSeq = lastSeq + 1;
+  }
+
   /** Queues an operation and returns its deadline. */
   add(operation: Operation, nowMs: number, signal?: AbortSignal | undefined): number {
     this.push(operation);
@@ -474,8 +485,9 @@ function mustRetain({ isDone, message }: Operation): boolean {
 }
 
 function refersToRevision(message: OperationMessage): boolean {
-  const { updateInstance, reportCheck, deregister, transact } = message;
-  if (updateInstance !== undefined || reportCheck !== undefined) return true;
+  const { updateInstance, reportCheck, removeCheck, setMaintenance, deregister, transact } =
+    message;
+  if ((updateInstance ?? reportCheck ?? removeCheck ?? setMaintenance) !== undefined) return true;
   if ((deregister?.incarnation ?? 0) > 0) return true;
   const guards = transact?.guards ?? [];
   return guards.some(({ createRevision, modifyRevision, childrenRevision, owner }) =>

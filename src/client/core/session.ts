@@ -6,7 +6,7 @@ import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
-import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
+import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';
 import { ObservableValue } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';
@@ -22,6 +22,8 @@ export interface SessionTiming {
   readonly expiresLocally: boolean;
   /** See `SessionConfig`. */
   readonly isForRegistrations?: boolean | undefined;
+  /** See `SessionConfig`. */
+  readonly isResumable?: boolean | undefined;
 }
 
 /**
@@ -44,6 +46,11 @@ export type LocalSessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST';
  * Maximum number of unacknowledged session heartbeats (touches) to track. Older ones are dropped.
  */
 const PENDING_TOUCHES_MAX = 16;
+/**
+ * Heartbeats per timeout of a resumable session. The timeout counts from the last heartbeat, so a
+ * killed process has at least nine tenths of it to restart.
+ */
+const RESUMABLE_TOUCHES_PER_TIMEOUT = 10;
 
 /**
  * Tracks a session's state by the client's own clock. The session is CONNECTED while its heartbeats
@@ -94,7 +101,8 @@ export class SessionStateTracker {
    */
   get touchIntervalMs(): number {
     const ignoresGrace = reliesOnTcpKeepalive(this.timing) && this.#pendingTouches.length === 0;
-    return (ignoresGrace ? this.timing.timeoutMs : this.#shortestTimeoutMs) / 3;
+    const touchCount = this.timing.isResumable === true ? RESUMABLE_TOUCHES_PER_TIMEOUT : 3;
+    return (ignoresGrace ? this.timing.timeoutMs : this.#shortestTimeoutMs) / touchCount;
   }
 
   get touchDueMs(): number {
@@ -106,7 +114,7 @@ export class SessionStateTracker {
    * overload or a failure, for which the session should have most of its timeout left.
    */
   get busyTouchDueMs(): number {
-    return this.#lastTouchAtMs + this.#shortestTimeoutMs / 3;
+    return Math.min(this.touchDueMs, this.#lastTouchAtMs + this.#shortestTimeoutMs / 3);
   }
 
   /**
@@ -216,6 +224,10 @@ export interface SessionConfig {
   readonly isForRegistrations?: boolean | undefined;
   /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
   readonly previousAttempt?: UnconfirmedSession | undefined;
+  /** True if the secret is stored, so that other processes can attach to the session. */
+  readonly isResumable?: boolean | undefined;
+  /** The session of an earlier process, which is resumed if it still exists. */
+  readonly stored?: StoredSession | undefined;
 }
 
 /**
@@ -261,6 +273,8 @@ export class SessionManager {
    * session.
    */
   #secret: Buffer | undefined;
+  /** The stored session, until it is opened or dropped. */
+  #stored: StoredSession | undefined;
   id: number | undefined;
   #tracker: SessionStateTracker | undefined;
   #attachState: 'detached' | 'greeting' | 'attached' = 'detached';
@@ -279,8 +293,29 @@ export class SessionManager {
     this.config = config;
     this.#label = label;
     this.#entropy = entropy;
-    this.#secret = config.previousAttempt?.secret;
+    this.#stored = config.stored;
+    this.#secret = config.stored
+      ? Buffer.from(config.stored.secret, 'hex')
+      : config.previousAttempt?.secret;
     this.#unansweredHandshakes = config.previousAttempt?.unansweredHandshakes ?? 0;
+  }
+
+  /** Returns the open session in the form in which it is stored. */
+  toStored(clusterEpoch: string): StoredSession {
+    return { secret: this.#secret!.toString('hex'), clusterEpoch };
+  }
+
+  /** Drops a stored session of another cluster epoch. `clusterEpoch` is empty if unknown. */
+  dropStoredIfForeign(clusterEpoch: string): boolean {
+    return clusterEpoch !== '' && clusterEpoch !== this.#stored?.clusterEpoch && this.dropStored();
+  }
+
+  /** Makes the next handshake open a new session. Returns false if none was being resumed. */
+  dropStored(): boolean {
+    if (this.#stored === undefined) return false;
+    this.#stored = undefined;
+    this.#secret = undefined;
+    return true;
   }
 
   get unconfirmed(): UnconfirmedSession | undefined {
@@ -341,9 +376,10 @@ export class SessionManager {
     this.#attachState = 'attached';
     this.#rejectionCount = 0;
     this.id = session;
-    const { isLazy, isForRegistrations } = this.config;
+    this.#stored = undefined;
+    const { isLazy, isForRegistrations, isResumable } = this.config;
     this.#tracker ??= new SessionStateTracker(
-      { timeoutMs, graceMs, expiresLocally: !isLazy, isForRegistrations },
+      { timeoutMs, graceMs, expiresLocally: !isLazy, isForRegistrations, isResumable },
       this.#handshakeSentAtMs,
     );
     this.#tracker.onAttached(this.#handshakeSentAtMs, nowMs);

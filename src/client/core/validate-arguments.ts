@@ -208,6 +208,7 @@ const OPTIONS_BY_CALL = {
     cacheDir: true,
     logger: true,
     signal: true,
+    sessionStore: true,
   } satisfies OptionSchemaFor<api.ClientOptions>,
   ready: CALL_OPTIONS,
   states: SIGNAL_OPTIONS,
@@ -266,8 +267,14 @@ const OPTIONS_BY_CALL = {
     graceMs: true,
     drainOnSigterm: true,
     protocolData: true,
+    maintenance: true,
     checks: true,
   } satisfies OptionSchemaFor<api.RegisterOptions>,
+  pruneResumed: {
+    ...CALL_OPTIONS,
+    sessionTimeoutMs: true,
+    graceMs: true,
+  } satisfies OptionSchemaFor<api.PruneResumedOptions>,
   'health check': {
     id: true,
     kind: true,

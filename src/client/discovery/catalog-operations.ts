@@ -11,8 +11,15 @@ import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
 import type { CheckReport } from '../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
+import type { TreeNode } from '../../model/node.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { fromInstanceMessage, toFilterMessage, toStateEnum } from '../../rpc/proto-conversions.js';
+import {
+  fromInstanceMessage,
+  fromInstanceMetadata,
+  toFilterMessage,
+  toStateEnum,
+} from '../../rpc/proto-conversions.js';
 import { toPlainMessage } from '../../rpc/protobuf-schema.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
@@ -24,10 +31,13 @@ import {
   type OperationPlan,
   type ReadConsistency,
   toReadConsistency,
+  toTreeNode,
 } from '../core/operation.js';
 import { checkFilter, checkOptions, checkState } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
+
+export const LINEARIZABLE: ReadConsistency = { consistency: 0, minRevision: 0 };
 
 export interface RegisterResult {
   readonly instance: Instance;
@@ -68,6 +78,50 @@ export function planReportCheck(
   const body = { reportCheck: { service, id, incarnation, check } };
   const bytes = estimateBytes(body);
   return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
+}
+
+/** Builds the request that removes a health check. Its result is the revision of the write. */
+export function planRemoveCheck(
+  { service, id, incarnation }: Instance,
+  checkId: string,
+): OperationPlan<number> {
+  const body = { removeCheck: { service, id, incarnation, checkId } };
+  const bytes = estimateBytes(body);
+  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
+}
+
+/** Builds the request that starts or ends maintenance mode. Its result is the write's revision. */
+export function planSetMaintenance(
+  { service, id, incarnation }: Instance,
+  reason: string | undefined,
+): OperationPlan<number> {
+  const enabled = reason !== undefined;
+  const body = { setMaintenance: { service, id, incarnation, enabled, reason: reason ?? '' } };
+  const bytes = estimateBytes(body);
+  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
+}
+
+/** Builds the request that reads an instance's node with its override, health and protocol data. */
+export function planGetInstanceNode(path: string): OperationPlan<TreeNode | undefined> {
+  const body = { get: { path, ...LINEARIZABLE, withProtocolData: true } };
+  const parseResponse = (response: OperationResponse): TreeNode | undefined => {
+    const result = expectResult(response, response.get);
+    if (result.node === undefined) return undefined;
+    const node = { ...toTreeNode(result.node), ...fromInstanceMetadata(result) };
+    if (result.protocolData === undefined || node.extension === undefined) return node;
+    const { protocol, json } = result.protocolData;
+    const protocolData = { protocol, json } as ProtocolData;
+    return { ...node, extension: { ...node.extension, protocolData } };
+  };
+  return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
+}
+
+/** Builds the request for one page of the paths that a session owns. */
+export function planGetSession(session: number, pageCursor: string) {
+  const body = { getSession: { session, ...LINEARIZABLE, limit: 0, after: pageCursor } };
+  const parseResponse = (response: OperationResponse) =>
+    expectResult(response, response.getSession);
+  return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
 }
 
 export interface DeregisterParams {

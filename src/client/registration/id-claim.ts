@@ -14,25 +14,33 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { CheckReport } from '../../model/health-check.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
+import { TEXT_BYTES_MAX } from '../../model/limits.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { TransactionBuilder } from '../core/node-operations.js';
 import { planGet } from '../core/operation.js';
-import { check, checkOptions, checkRequest, checkState } from '../core/validate-arguments.js';
 import {
+  check,
+  checkOptions,
+  checkRequest,
+  checkState,
+  checkText,
+} from '../core/validate-arguments.js';
+import {
+  LINEARIZABLE,
   planDeregister,
-  planRegister,
   planUpdate,
   type RegisterResult,
 } from '../discovery/catalog-operations.js';
 import type { CallOptions, InstancePatch } from '../types.js';
+import { adoptInstance, type DesiredInstance, registerInstance } from './instance-writes.js';
+import type { GetCallOptions, ResumableSession } from './resumable-session.js';
 
 /**
  * Timeout for deregistering. If the cluster is unreachable, the instance is removed when its
  * session expires.
  */
 export const DEREGISTER_TIMEOUT_MS = 1_500;
-const LINEARIZABLE = { consistency: 0, minRevision: 0 };
 /** Error codes after which a registration is retried instead of abandoned. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'TIMEOUT',
@@ -61,6 +69,8 @@ export interface ClaimOptions {
   readonly protocolData?: ProtocolData | undefined;
   /** The first results of the instance's health checks. */
   readonly checks: readonly CheckReport[];
+  /** The reason for maintenance mode, if the instance starts in it. */
+  readonly maintenance?: string | undefined;
 }
 
 interface ClaimDeps {
@@ -69,6 +79,12 @@ interface ClaimDeps {
   readonly closeSignal: AbortSignal;
   /** Generated instance IDs, in the order in which they are tried. */
   readonly ids?: readonly string[] | undefined;
+  readonly resumableSession?: ResumableSession | undefined;
+}
+
+/** A maintenance setting. Each change creates a new object, so they are compared by identity. */
+interface MaintenanceMode {
+  readonly reason: string | undefined;
 }
 
 export class IdClaim {
@@ -80,6 +96,8 @@ export class IdClaim {
   /** The spec that was last written to the catalog. */
   writtenSpec: InstanceSpec | undefined;
   readonly checks: ReportedChecks;
+  maintenance: MaintenanceMode;
+  writtenMaintenance: MaintenanceMode | undefined;
   /** True if a register request was sent and its outcome is unknown. */
   mayBeRegistered = false;
 
@@ -89,6 +107,7 @@ export class IdClaim {
     this.spec = spec;
     this.options = options;
     this.checks = new ReportedChecks(options.checks);
+    this.maintenance = { reason: options.maintenance };
   }
 
   /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
@@ -139,24 +158,44 @@ export class IdClaim {
     connection: Connection,
     { timeoutMs, signal }: CallOptions,
   ): Promise<RegisterResult> {
-    const { spec } = this;
-    const checks = this.checks.all;
     const { time, closeSignal } = this.#deps;
-    this.mayBeRegistered = true;
-    try {
-      const plan = planRegister(spec, this.options, checks);
-      const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
-      const registerResult = await withDeadline(deadlineOptions, (deadline) =>
-        connection.call(plan, { timeoutMs, signal: deadline }),
-      );
-      this.mayBeRegistered = false;
-      this.writtenSpec = spec;
-      this.checks.markWritten(checks);
-      return registerResult;
-    } catch (error) {
-      if (isRollcallError(error) && error.outcome === 'not-applied') this.mayBeRegistered = false;
-      throw error;
-    }
+    const { spec, maintenance, options } = this;
+    const checks = this.checks.all;
+    const desired = { spec, checks, maintenance: maintenance.reason, options };
+    const shared =
+      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
+    const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
+    const registerResult = await withDeadline(deadlineOptions, (deadline) =>
+      this.#write(connection, desired, () => ({
+        timeoutMs: shared?.nextTimeoutMs(),
+        signal: deadline,
+      })),
+    );
+    this.mayBeRegistered = false;
+    // An adopted instance keeps its registration time.
+    const { registeredAt } = registerResult.instance;
+    const isSpecUnchanged = this.spec === spec;
+    if (registeredAt !== spec.registeredAt) this.spec = { ...this.spec, registeredAt };
+    this.writtenSpec = isSpecUnchanged ? this.spec : spec;
+    this.writtenMaintenance = maintenance;
+    this.checks.markWritten(checks);
+    return registerResult;
+  }
+
+  /** Adopts the instance if the session has inherited it, and registers it otherwise. */
+  async #write(
+    connection: Connection,
+    desired: DesiredInstance,
+    getOptions: GetCallOptions,
+  ): Promise<RegisterResult> {
+    const { resumableSession } = this.#deps;
+    const path = instancePath(desired.spec.service, desired.spec.id);
+    const inherited = resumableSession && (await resumableSession.prepare(connection, getOptions));
+    const writer = { connection, getOptions };
+    const adopted = inherited?.has(path) ? await adoptInstance(writer, desired) : undefined;
+    const result = adopted ?? (await registerInstance(writer, desired, this));
+    inherited?.delete(path);
+    return result;
   }
 }
 
@@ -268,6 +307,14 @@ export function parseChecksOption(inputs: readonly CheckInput[]): readonly Check
 export function checkCheckFields(input: CheckInput): void {
   check('check', typeof input === 'object' && input !== null, 'an object with an id and a status');
   checkOptions('health check', input);
+}
+
+/** Rejects a reason that cannot be sent, because it would make the next re-registration fail. */
+export function checkMaintenanceReason(reason: string | undefined): void {
+  if (reason === undefined) return;
+  checkText('maintenance reason', reason);
+  const fitsLimit = Buffer.byteLength(reason) <= TEXT_BYTES_MAX;
+  check('maintenance reason', fitsLimit, `a string of at most ${TEXT_BYTES_MAX} bytes`);
 }
 
 /** Reverts a rejected patch, except for fields that later patches have changed again. */

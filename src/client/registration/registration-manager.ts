@@ -31,9 +31,10 @@ import {
   type FetchClusterAddresses,
 } from './address/address-detector.js';
 import type { HostNetwork } from './address/host-network.js';
-import { parseChecksOption } from './id-claim.js';
+import { checkMaintenanceReason, parseChecksOption } from './id-claim.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
 import { type ResolvedTarget, resolveTarget } from './resolve-target.js';
+import { ResumableSession } from './resumable-session.js';
 
 export interface RegistrationsDeps {
   readonly time: Time;
@@ -46,6 +47,7 @@ export interface RegistrationsDeps {
   /** The client's own connection, used for static instances, which belong to no session. */
   readonly connection: Connection;
   readonly connect: (sessionConfig: SessionConfig) => Connection;
+  readonly sessionStore?: api.SessionStore | undefined;
   /** Aborts when the client closes. */
   readonly closeSignal: AbortSignal;
   /** Throws if the client is closed or the caller's signal has aborted. */
@@ -59,13 +61,15 @@ export interface RegistrationsDeps {
 
 export class Registrations {
   readonly #deps: RegistrationsDeps;
-  readonly #pool: SessionPool;
+  readonly #resumableSession: ResumableSession | undefined;
+  readonly #pool: SessionPool | ResumableSession;
   readonly #addressDetector: AddressDetector;
   readonly #registrations = new Set<ServiceRegistration>();
 
   constructor(deps: RegistrationsDeps) {
     this.#deps = deps;
-    this.#pool = new SessionPool(deps.connect);
+    this.#resumableSession = deps.sessionStore && new ResumableSession(deps, deps.sessionStore);
+    this.#pool = this.#resumableSession ?? new SessionPool(deps.connect);
     this.#addressDetector = new AddressDetector(deps.fetchCluster, deps.machine);
   }
 
@@ -87,6 +91,9 @@ export class Registrations {
     checkRegistration(service, options);
     const { periodic, others } = splitChecks<api.CheckUpdate>(options.checks ?? []);
     const checks = parseChecksOption(others);
+    // An adopted instance would be STARTING again until its periodic checks have passed.
+    const canRunChecks = periodic.length === 0 || this.#resumableSession === undefined;
+    check('checks', canRunChecks, 'results, not periodic checks, in a client with a sessionStore');
     const startChecks =
       periodic.length > 0 ? await loadPeriodicChecks(periodic, checks) : undefined;
     const { timeoutMs } = options;
@@ -103,6 +110,7 @@ export class Registrations {
       static: options.static === true,
       protocolData: options.protocolData,
       checks,
+      maintenance: options.maintenance,
     };
     const registrationDeps = this.#createRegistrationDeps(options, target);
     // An instance that would be UP has to pass its periodic checks first.
@@ -157,6 +165,31 @@ export class Registrations {
     await Promise.all([...this.#registrations].map((registration) => registration.onClientClose()));
   }
 
+  /** Ends all registrations, but leaves their instances and sessions in the cluster. */
+  async detach(): Promise<void> {
+    for (const connection of this.#pool.connections) connection.isDetached = true;
+    await Promise.all([...this.#registrations].map((registration) => registration.detach()));
+  }
+
+  async pruneResumed(options: api.PruneResumedOptions): Promise<void> {
+    const session = this.#resumableSession;
+    check('sessionStore', session !== undefined, 'set to use pruneResumed');
+    this.#deps.checkOpen(options.signal);
+    checkTimeouts(options);
+    const config = session.connections[0]?.sessionManager.config;
+    const connection = session.acquire(
+      options.sessionTimeoutMs ?? config?.timeoutMs ?? SESSION_TIMEOUT_MS_DEFAULT,
+      options.graceMs ?? config?.graceMs ?? SESSION_GRACE_MS_DEFAULT,
+    );
+    const { timeoutMs, signal } = options;
+    const deadline =
+      timeoutMs === undefined
+        ? undefined
+        : createSharedDeadline(timeoutMs, () => this.#deps.time.nowMs());
+    const getOptions = () => ({ timeoutMs: deadline?.nextTimeoutMs(), signal });
+    await session.prune(connection, () => this.#registrations, getOptions);
+  }
+
   /** Closes the remaining registration sessions. */
   async close(): Promise<void> {
     await this.#pool.close();
@@ -195,6 +228,7 @@ export class Registrations {
       random,
       log,
       ids,
+      resumableSession: isStatic === true ? undefined : this.#resumableSession,
       detectedAddress: detectedAddress && new DetectedAddress(addressDeps, detectedAddress),
       acquireConnection: () =>
         isStatic === true ? clientConnection : this.#pool.acquire(timeoutMs, graceMs),
@@ -215,10 +249,15 @@ export class Registrations {
 function checkRegistration(service: string, options: api.RegisterOptions): void {
   checkName('service', service);
   if (options.id !== undefined) checkName('option id', options.id);
+  checkTimeouts(options);
+  checkMaintenanceReason(options.maintenance);
+  check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
+}
+
+function checkTimeouts(options: api.PruneResumedOptions): void {
   checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
   checkNonNegativeInteger('graceMs', options.graceMs);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
-  check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
 }
 
 /** Loads the health checker, which most programs never need, and validates the checks. */

@@ -4,15 +4,14 @@
  * An update that cannot be written in time is kept and sent with the next registration, and its
  * caller gets outcome `unknown`. A rejected update is reverted.
  */
-import { buildInstance, instanceUrl } from '../../codec/instance.js';
+import { instanceUrl } from '../../codec/instance.js';
 import { backoffDelayMs, registrationBackoff } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { HealthCheck } from '../../model/health-check.js';
-import { asRevision } from '../../model/id-types.js';
 import type { Instance, InstanceSpec, InstanceState } from '../../model/instance.js';
-import { toClientExtension } from '../../model/instance-extension.js';
 import { DRAIN_WAIT_MS_MIN } from '../../model/limits.js';
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
@@ -20,10 +19,12 @@ import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operation.js';
-import { checkNonNegativeInteger, checkOptions } from '../core/validate-arguments.js';
+import { checkNonNegativeInteger, checkOptions, checkText } from '../core/validate-arguments.js';
 import {
   planDeregister,
+  planRemoveCheck,
   planReportCheck,
+  planSetMaintenance,
   planUpdate,
   type RegisterResult,
 } from '../discovery/catalog-operations.js';
@@ -33,13 +34,16 @@ import {
   applyPatch,
   type ClaimOptions,
   checkCheckFields,
+  checkMaintenanceReason,
   DEREGISTER_TIMEOUT_MS,
   IdClaim,
   isTransient,
   LOST_REGISTRATION_CODES,
   revertPatch,
 } from './id-claim.js';
+import { rebuildInstance, withMaintenanceReason } from './instance-writes.js';
 import { InstanceNodeWatch } from './node-watch.js';
+import type { ResumableSession } from './resumable-session.js';
 
 export interface RegistrationDeps {
   readonly time: Time;
@@ -58,6 +62,8 @@ export interface RegistrationDeps {
   readonly ids?: readonly string[] | undefined;
   /** The auto-detected address, or undefined if the caller specified the address. */
   readonly detectedAddress?: DetectedAddress | undefined;
+  /** Set if the session may have inherited the instance from an earlier process. */
+  readonly resumableSession?: ResumableSession | undefined;
 }
 
 /** Default timeout of an update, including any wait for re-registration. */
@@ -94,9 +100,9 @@ export class ServiceRegistration implements api.Registration {
 
   constructor(deps: RegistrationDeps, spec: InstanceSpec, claimOptions: ClaimOptions) {
     this.#deps = deps;
-    const { time, ids } = deps;
+    const { time, ids, resumableSession } = deps;
     this.#claim = new IdClaim(
-      { time, ids, closeSignal: this.#endSignal.signal },
+      { time, ids, resumableSession, closeSignal: this.#endSignal.signal },
       spec,
       claimOptions,
     );
@@ -189,6 +195,27 @@ export class ServiceRegistration implements api.Registration {
     return this.#commit(this.#createCheckWriter(check.id), options, () => checks.revert(check));
   }
 
+  async removeCheck(id: string, options: api.CallOptions = {}): Promise<Instance> {
+    checkText('id', id);
+    this.#claim.checks.remove(id);
+    // A rejected removal is not reverted: the next registration omits the check.
+    return this.#commit(this.#createCheckRemover(id), options, () => undefined);
+  }
+
+  async setMaintenance(
+    reason: string | undefined,
+    options: api.CallOptions = {},
+  ): Promise<Instance> {
+    checkMaintenanceReason(reason);
+    const claim = this.#claim;
+    const previous = claim.maintenance;
+    const mode = reason === previous.reason ? previous : { reason };
+    claim.maintenance = mode;
+    return this.#commit(this.#maintenanceWriter, options, () => {
+      if (claim.maintenance === mode) claim.maintenance = previous;
+    });
+  }
+
   async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     checkOptions('drain', options);
     checkNonNegativeInteger('waitMs', options.waitMs);
@@ -250,8 +277,24 @@ export class ServiceRegistration implements api.Registration {
     const { incarnation } = this.#registered.instance;
     const plan = planDeregister({ service, id, incarnation, inSession: true });
     const options = this.#claim.options.static ? {} : { timeoutMs: DEREGISTER_TIMEOUT_MS };
-    // Ignore errors that mean that the instance is already gone or replaced.
-    await connection.call(plan, options).catch(ignoreErrorCodes('NO_NODE', 'REPLACED'));
+    try {
+      // Ignore errors that mean that the instance is already gone or replaced.
+      await connection.call(plan, options).catch(ignoreErrorCodes('NO_NODE', 'REPLACED'));
+    } catch (error) {
+      // The session may outlive this registration, so keep trying for as long as it lives.
+      if (!this.#claim.options.static && isRollcallError(error, 'TIMEOUT')) {
+        const retry = planDeregister({ service, id, incarnation, inSession: true });
+        connection.call(retry, { timeoutMs: TIMER_MS_MAX }).catch(() => undefined);
+      }
+      throw error;
+    }
+  }
+
+  /** Ends the registration, but leaves the instance in the catalog. */
+  detach(): Promise<void> {
+    this.#isClosing = true;
+    if (!this.#claim.options.static) this.#claim.mayBeRegistered = false;
+    return this.#end('CLOSED');
   }
 
   /**
@@ -348,18 +391,52 @@ export class ServiceRegistration implements api.Registration {
       if (check === undefined) return instance;
       const revision = await this.#connection.call(planReportCheck(instance, check), getOptions());
       checks.markWritten([check]);
-      // The node's watch may have delivered the change already, with the leader's timestamp.
-      if (revision <= this.revision) return this.instance;
       const checked = withCheck(this.instance, { ...check, since: this.#deps.time.wallMs() });
-      const updatedInstance = rebuildInstance(checked, this.#claim.writtenSpec!, revision);
-      this.#onWritten({ instance: updatedInstance, revision });
-      return updatedInstance;
+      return this.#onHealthWritten(checked, revision);
     };
+  }
+
+  #createCheckRemover(id: string): Writer {
+    return async (instance, getOptions) => {
+      const { checks } = this.#claim;
+      if (!checks.removedIds.includes(id)) return instance;
+      const revision = await this.#connection
+        .call(planRemoveCheck(instance, id), getOptions())
+        .catch(ignoreErrorCodes('NO_NODE'));
+      checks.markRemoved(id);
+      const remaining = this.instance.checks?.filter((check) => check.id !== id) ?? [];
+      return this.#onHealthWritten({ ...this.instance, checks: remaining }, revision ?? 0);
+    };
+  }
+
+  readonly #maintenanceWriter: Writer = async (instance, getOptions) => {
+    const { maintenance, writtenMaintenance } = this.#claim;
+    if (writtenMaintenance === maintenance) return instance;
+    const plan = planSetMaintenance(instance, maintenance.reason);
+    const revision = await this.#connection.call(plan, getOptions());
+    this.#claim.writtenMaintenance = maintenance;
+    return this.#onHealthWritten(
+      withMaintenanceReason(this.instance, maintenance.reason),
+      revision,
+    );
+  };
+
+  #onHealthWritten(changed: Instance, revision: number): Instance {
+    // The node's watch may have delivered the change already, with the leader's timestamp.
+    if (revision <= this.revision) return this.instance;
+    const instance = rebuildInstance(changed, this.#claim.writtenSpec!, revision);
+    this.#onWritten({ instance, revision });
+    return instance;
   }
 
   /** Writes the changes that were made during a re-registration and that it did not carry. */
   async #writeLateChanges(): Promise<void> {
-    const writers = this.#claim.checks.unwritten.map(({ id }) => this.#createCheckWriter(id));
+    const { unwritten, removedIds } = this.#claim.checks;
+    const writers = [
+      this.#maintenanceWriter,
+      ...removedIds.map((id) => this.#createCheckRemover(id)),
+      ...unwritten.map(({ id }) => this.#createCheckWriter(id)),
+    ];
     // A caller that is still waiting writes the spec itself, and reverts it if it is rejected.
     if (this.#pendingUpdates === 0) writers.push(this.#specWriter);
     await Promise.allSettled(writers.map((write) => this.#sync(write, {})));
@@ -548,15 +625,6 @@ export class ServiceRegistration implements api.Registration {
     this.#deps.onEnded(this);
     await this.#deps.releaseConnection(this.#connection);
   }
-}
-
-/** Returns the instance as the catalog holds it after a write of its owner at this revision. */
-function rebuildInstance(instance: Instance, spec: InstanceSpec, writtenAt: number): Instance {
-  const { override, checks = [], maintenance = [] } = instance;
-  const revision = asRevision(writtenAt);
-  const stat = { ...instance, modifyRevision: revision };
-  const extension = toClientExtension({ checks, maintenance, revision });
-  return buildInstance(spec, { stat, extension, ...(override && { override }) });
 }
 
 function withCheck(instance: Instance, check: HealthCheck): Instance {

@@ -94,7 +94,10 @@ export function invalidArgument(message: string, cause?: unknown): RollcallError
  * its graceful shutdown.
  */
 export interface ServeOptions
-  extends Omit<api.RegisterOptions, 'drainOnSigterm' | 'protocolData' | 'signal' | 'timeoutMs'> {
+  extends Omit<
+    api.RegisterOptions,
+    'drainOnSigterm' | 'protocolData' | 'maintenance' | 'signal' | 'timeoutMs'
+  > {
   /** The port to listen on. Default 0, which picks a free port. */
   readonly port?: number | undefined;
   /** The address to listen on. Default: all interfaces. */
