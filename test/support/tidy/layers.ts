@@ -336,6 +336,21 @@ export const LAYERS: readonly Layer[] = [
     packages: ['valibot', 'yaml', 'node:'],
   },
   {
+    folder: 'agent/registry',
+    imports: [
+      'model',
+      'admission',
+      'codec',
+      'catalog',
+      'health',
+      'lib/fs',
+      'lib/time',
+      'lib/system-random.ts',
+    ],
+    types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client/index.ts'],
+    packages: ['prom-client', 'node:'],
+  },
+  {
     folder: 'agent/proxy',
     imports: [
       'model',

@@ -1,0 +1,254 @@
+/** The changes that local clients make, and who may make them. */
+import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
+import type { HostCaller, InstanceRef, ManagedRegistration } from '../../api/managed-instances.js';
+import type { RequestContext } from '../../api/member-fanout.js';
+import { validateText } from '../../codec/command-field-codecs.js';
+import { SERVICES_ROOT } from '../../codec/instance.js';
+import { validateCheckReport } from '../../codec/instance-extension.js';
+import { toValidationError } from '../../codec/validation-error.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
+import {
+  applyExtensionSpec,
+  findCheck,
+  withCheck,
+  withMaintenance,
+  withoutCheck,
+} from '../../model/extension-changes.js';
+import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import type { ManagedFilter } from '../../model/instance-extension.js';
+import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import type { AgentContext } from '../context.js';
+import type { LocalIdentities, LocalInstances } from '../local-instances.js';
+import {
+  type InstanceRecord,
+  isTtlCheck,
+  matchesFilter,
+  toKey,
+  toStamp,
+  validateRecord,
+} from './instance-record.js';
+import { isRefusal } from './instance-sync.js';
+import type { Entry, InstanceTable } from './instance-table.js';
+import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
+
+export class ApiInstances implements LocalInstances {
+  readonly #context: AgentContext;
+  readonly #table: InstanceTable;
+  readonly #identities: LocalIdentities;
+
+  constructor(context: AgentContext, table: InstanceTable, identities: LocalIdentities) {
+    this.#context = context;
+    this.#table = table;
+    this.#identities = identities;
+  }
+
+  /** Every local client sees all instances of this host, whatever host the filter names. */
+  async find(filter: ManagedFilter, _caller: RequestContext): Promise<readonly Instance[]> {
+    return this.#table.entries
+      .filter(({ record }) => matchesFilter(record, filter))
+      .map((entry) => this.#table.toInstance(entry));
+  }
+
+  async getHostMaintenance(_caller: HostCaller): Promise<string | undefined> {
+    return this.#table.hostMaintenance;
+  }
+
+  /**
+   * Waits for the cluster's response, and undoes a registration that it refuses. If there is no
+   * response, the registration is accepted and retried.
+   */
+  async register(registration: ManagedRegistration, caller: HostCaller): Promise<void> {
+    const table = this.#table;
+    const token = this.#authenticate(caller);
+    const key = toKey(registration.spec);
+    const { entry, record, previous, attempt } = await table.change(async () => {
+      const previous = table.get(key)?.record;
+      if (previous === undefined) this.#requireCapacity(token);
+      else requireApiOwner(previous, token);
+      const record = this.#toRecord(registration, previous, token);
+      const entry = await this.#put(record);
+      for (const { id } of registration.checks) entry.checks.restartTtl(id);
+      const isClusterDown = this.#context.client.state === 'DEGRADED';
+      return { entry, record, previous, attempt: isClusterDown ? undefined : entry.sync.flush() };
+    });
+    const error = await attempt;
+    if (error === undefined || !isRefusal(error)) return;
+    await table.change(async () => {
+      if (table.get(key) !== entry || entry.record.incarnation !== record.incarnation) return;
+      await (previous === undefined ? table.discard(entry) : table.set(previous));
+    });
+    throw error;
+  }
+
+  deregister(target: InstanceRef, caller: HostCaller): Promise<void> {
+    return this.#change(target, caller, requireApiOwner, (entry) => this.#table.delete(entry));
+  }
+
+  deregisterIncarnation(
+    target: InstanceRef & Pick<Instance, 'incarnation'>,
+    caller: HostCaller,
+  ): Promise<void> {
+    return this.#change(target, caller, requireApiOwner, async (entry) => {
+      if (entry.record.incarnation !== target.incarnation)
+        throw new RollcallError('REPLACED', `${toKey(target)} has registered again`);
+      await this.#table.delete(entry);
+    });
+  }
+
+  putCheck(target: InstanceRef, check: CheckSpec, caller: HostCaller): Promise<void> {
+    return this.#change(target, caller, requireApiOwner, async ({ record, checks }) => {
+      await this.#put({ ...record, extension: withCheck(record.extension, check, this.#stamp) });
+      checks.restartTtl(check.id);
+    });
+  }
+
+  removeCheck(target: InstanceRef, checkId: string, caller: HostCaller): Promise<void> {
+    return this.#change(target, caller, requireApiOwner, async ({ record }) => {
+      requireCheck(record, checkId);
+      const extension = withoutCheck(record.extension, checkId, this.#stamp);
+      await this.#put({ ...record, extension });
+    });
+  }
+
+  async report(
+    target: InstanceRef & { readonly checkId: string },
+    result: CheckResult,
+    caller: RequestContext,
+  ): Promise<void> {
+    const { checkId } = target;
+    let stored: Promise<void> | undefined;
+    await this.#change(target, caller, requireOwner, async (entry) => {
+      const { kind } = requireCheck(entry.record, checkId);
+      if (!isTtlCheck(entry.record, checkId))
+        throw invalidArgument(`check "${checkId}" has no TTL: the agent runs it`);
+      const validationError = validateCheckReport({ ...result, id: checkId, kind });
+      if (validationError !== undefined) throw toValidationError(validationError);
+      entry.checks.restartTtl(checkId);
+      stored = this.#table.recordResult(entry, checkId, result);
+    });
+    await stored;
+  }
+
+  async setMaintenance(
+    target: InstanceRef | undefined,
+    reason: string | undefined,
+    caller: HostCaller,
+  ): Promise<void> {
+    const validationError = validateText('reason', reason ?? '');
+    if (validationError !== undefined) throw toValidationError(validationError);
+    if (target === undefined) {
+      await this.#authorizeHostMaintenance(caller);
+      return this.#table.change(() => this.#table.setHostMaintenance(reason));
+    }
+    await this.#change(target, caller, requireOwner, async ({ record }) => {
+      const mode = { scope: 'instance', reason } as const;
+      const extension = withMaintenance(record.extension, mode, this.#stamp);
+      if (extension !== record.extension) await this.#put({ ...record, extension });
+    });
+  }
+
+  get #stamp() {
+    return toStamp(this.#context.time.wallMs());
+  }
+
+  /** Returns the caller's token, or undefined if it acts with the agent's credentials. */
+  #authenticate({ principal: { identities, namespace } }: RequestContext): string | undefined {
+    if (namespace !== '' && namespace !== DEFAULT_NAMESPACE)
+      throw invalidArgument(
+        `the agent registers services only in its own namespace: omit the namespace "${namespace}"`,
+      );
+    const identity = findAuthenticatedIdentity(identities);
+    if (identity === undefined) {
+      if (this.#context.settings.allowsLocalRegistration) return undefined;
+      const text =
+        'a client without a token cannot change registrations: send a token, or start the agent with --allow-local-registration';
+      throw new RollcallError('DENIED', text);
+    }
+    const token = this.#identities.getToken(identity);
+    if (token !== undefined) return token;
+    throw new RollcallError('UNAVAILABLE', 'too many tokens are in use at once; retry the request');
+  }
+
+  /** Maintenance of the host affects every identity, so a token must be that of an operator. */
+  async #authorizeHostMaintenance(caller: HostCaller): Promise<void> {
+    const token = this.#authenticate(caller);
+    if (this.#context.settings.allowsLocalRegistration) return;
+    const client = this.#context.connect({ token });
+    const { isAllowed, mode, reason } = await client.admin.access
+      .explain({ verb: 'operate', path: SERVICES_ROOT })
+      .finally(() => client.close());
+    if (isAllowed || mode !== 'enforce') return;
+    const text = `maintenance of the host needs a token that may operate all services: ${reason}`;
+    throw new RollcallError('DENIED', text);
+  }
+
+  async #change(
+    target: InstanceRef,
+    caller: RequestContext,
+    authorize: typeof requireOwner,
+    run: (entry: Entry) => Promise<void>,
+  ): Promise<void> {
+    const token = this.#authenticate(caller);
+    await this.#table.change(() => {
+      const entry = this.#table.get(toKey(target));
+      if (entry === undefined)
+        throw new RollcallError('NO_NODE', `this agent has no instance ${toKey(target)}`);
+      authorize(entry.record, token);
+      return run(entry);
+    });
+  }
+
+  #toRecord(
+    { spec, checks, protocolData, replaceChecks }: ManagedRegistration,
+    previous: InstanceRecord | undefined,
+    token: string | undefined,
+  ): InstanceRecord {
+    const stamp = this.#stamp;
+    const keeps = replaceChecks ? {} : ({ keepsOtherChecks: true } as const);
+    return {
+      spec: { ...spec, registeredAt: stamp.time },
+      file: undefined,
+      token,
+      incarnation: this.#table.nextIncarnation(),
+      extension: applyExtensionSpec(previous?.extension, { checks, protocolData, ...keeps }, stamp),
+      commands: new Map(),
+    };
+  }
+
+  #put(record: InstanceRecord): Promise<Entry> {
+    const validationError = validateRecord(record, this.#context.settings.host);
+    if (validationError !== undefined) throw toValidationError(validationError);
+    return this.#table.put(record);
+  }
+
+  #requireCapacity(token: string | undefined): void {
+    const records = this.#table.entries.filter(({ record }) => record.file === undefined);
+    if (records.length >= INSTANCES_MAX) {
+      const text = `local clients have registered ${INSTANCES_MAX} instances, which is the limit: deregister some`;
+      throw new RollcallError('QUOTA_EXCEEDED', text);
+    }
+    if (new Set(records.map(({ record }) => record.token)).add(token).size > IDENTITIES_MAX) {
+      const text = `local clients have registered with ${IDENTITIES_MAX} tokens, which is the limit: let services share a token`;
+      throw new RollcallError('QUOTA_EXCEEDED', text);
+    }
+  }
+}
+
+function requireOwner(record: InstanceRecord, token: string | undefined): void {
+  if (record.token === token) return;
+  const text = `${toKey(record.spec)} was registered with another token: use that token, or \`rollcall drain\` or \`rollcall deregister\``;
+  throw new RollcallError('DENIED', text);
+}
+
+function requireApiOwner(record: InstanceRecord, token: string | undefined): void {
+  if (record.file === undefined) return requireOwner(record, token);
+  const text = `${toKey(record.spec)} is defined in ${record.file}: change that file and reload the agent`;
+  throw new RollcallError('DENIED', text);
+}
+
+function requireCheck({ spec, extension }: InstanceRecord, checkId: string) {
+  const check = findCheck(extension, checkId);
+  if (check !== undefined) return check;
+  throw new RollcallError('NO_NODE', `${toKey(spec)} has no check "${checkId}"`);
+}

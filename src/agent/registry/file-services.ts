@@ -1,0 +1,104 @@
+/** Applies the services of the service files to the instance table. */
+import { invalidArgument } from '../../model/errors.js';
+import type { AgentContext, PreparedChange } from '../context.js';
+import { fromDefinition, type InstanceRecord, toKey, validateRecord } from './instance-record.js';
+import type { InstanceTable } from './instance-table.js';
+import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
+import type { ServiceDefinition } from './service-definition.js';
+import type { Sessions } from './sessions.js';
+import type { StateFiles } from './state-files.js';
+import type { StoredInstance } from './stored-instance.js';
+
+interface FileServicesDeps {
+  readonly context: AgentContext;
+  readonly table: InstanceTable;
+  readonly sessions: Sessions;
+  readonly instanceFiles: StateFiles<StoredInstance>;
+}
+
+export class FileServices {
+  readonly #deps: FileServicesDeps;
+  /** The records of the previous run, which supply the check results for the first commit. */
+  #stored: ReadonlyMap<string, InstanceRecord> | undefined;
+
+  constructor(deps: FileServicesDeps, stored: readonly InstanceRecord[]) {
+    this.#deps = deps;
+    this.#stored = new Map(stored.map((record) => [toKey(record.spec), record]));
+  }
+
+  prepare(services: readonly ServiceDefinition[]): PreparedChange {
+    const tokenCount = new Set(services.map(({ token }) => token)).size;
+    if (services.length > INSTANCES_MAX)
+      throw invalidArgument(
+        `the service files define ${services.length} instances, and the limit is ${INSTANCES_MAX}: remove some`,
+      );
+    if (tokenCount > IDENTITIES_MAX)
+      throw invalidArgument(
+        `the service files use ${tokenCount} tokens, and the limit is ${IDENTITIES_MAX}: let services share a token`,
+      );
+    const files = new Map<string, string>();
+    const valid = services.filter((service) => {
+      const key = toKey(service.spec);
+      const error = files.has(key) ? `${files.get(key)} also defines it` : this.#validate(service);
+      if (!files.has(key)) files.set(key, service.file);
+      if (error !== undefined) this.#logRejection(service, error);
+      return error === undefined;
+    });
+    return {
+      commit: () => this.#deps.table.change(() => this.#commit(valid, new Set(files.keys()))),
+      rollback: async () => {},
+    };
+  }
+
+  #validate(service: ServiceDefinition): string | undefined {
+    if (new Set(service.checks.map(({ id }) => id)).size < service.checks.length)
+      return 'two of its checks have the same id: give each its own';
+    const record = fromDefinition(service, undefined, { incarnation: 0, time: 0 });
+    return validateRecord(record, this.#deps.context.settings.host);
+  }
+
+  /** An instance whose new definition was rejected is among `keys`, and so keeps running. */
+  async #commit(services: readonly ServiceDefinition[], keys: ReadonlySet<string>): Promise<void> {
+    const { table, sessions, instanceFiles } = this.#deps;
+    for (const entry of table.entries) {
+      const { file, spec } = entry.record;
+      if (file !== undefined && !keys.has(toKey(spec))) void table.discard(entry);
+    }
+    for (const service of services) {
+      try {
+        void table.set(this.#toRecord(service));
+      } catch (error) {
+        this.#logRejection(service, (error as Error).message);
+      }
+    }
+    if (this.#stored !== undefined) {
+      for (const key of this.#stored.keys())
+        if (table.get(key) === undefined) void instanceFiles.tryWrite(key, undefined);
+      this.#stored = undefined;
+      sessions.prune();
+    }
+    await instanceFiles.flush();
+  }
+
+  #toRecord(service: ServiceDefinition): InstanceRecord {
+    const { table, context } = this.#deps;
+    const key = toKey(service.spec);
+    const current = table.get(key)?.record;
+    const isFromApi = current !== undefined && current.file === undefined;
+    if (isFromApi)
+      context.logger.info(
+        { file: service.file },
+        `a service file replaces ${key}, which a local client had registered`,
+      );
+    const previous = isFromApi ? undefined : (current ?? this.#stored?.get(key));
+    const incarnation = previous?.incarnation ?? table.nextIncarnation();
+    return fromDefinition(service, previous, { incarnation, time: context.time.wallMs() });
+  }
+
+  #logRejection({ file, spec }: ServiceDefinition, error: string): void {
+    this.#deps.context.logger.error(
+      { event: 'agent.registration_failed', service: spec.service, id: spec.id, file },
+      `${file}: cannot register ${toKey(spec)}: ${error}`,
+    );
+  }
+}

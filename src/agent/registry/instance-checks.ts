@@ -1,0 +1,127 @@
+/** Runs the probes of one instance, and times its TTLs and its deregistration. */
+import { isDeepStrictEqual } from 'node:util';
+import { type Check, runCheck, runPeriodically } from '../../health/check-loop.js';
+import { ResultStreak } from '../../health/result-streak.js';
+import type { Cancel, Time } from '../../lib/environment.js';
+import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
+import type { InstanceRecord } from './instance-record.js';
+import type { CommandProbe } from './service-definition.js';
+
+export interface InstanceChecksDeps {
+  readonly time: Pick<Time, 'after'>;
+  /** Records a result, unless `isCurrent` returns false by the time of the change. */
+  onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
+  /** Called when a check has been critical for its `deregisterAfterMs`. */
+  onCriticalTooLong(checkId: string, isCurrent: () => boolean): void;
+  /** Called when a probe begins to have no result, because the agent lacks a resource. */
+  onSkipped(checkId: string, error: Error): void;
+}
+
+interface Timer {
+  readonly ms: number;
+  readonly cancel: Cancel;
+}
+
+interface RunningCheck {
+  readonly probe: Probe | CommandProbe | undefined;
+  readonly controller: AbortController;
+  ttl?: Timer | undefined;
+  deregistration?: Timer | undefined;
+}
+
+export class InstanceChecks {
+  readonly #deps: InstanceChecksDeps;
+  readonly #running = new Map<string, RunningCheck>();
+
+  constructor(deps: InstanceChecksDeps) {
+    this.#deps = deps;
+  }
+
+  /** Starts and stops checks. One whose definition is unchanged keeps its schedule. */
+  update({ extension, commands }: InstanceRecord): void {
+    const { definitions, health } = extension;
+    for (const id of this.#running.keys()) if (!definitions.has(id)) this.#stopCheck(id);
+    for (const check of health.checks) {
+      const { id } = check;
+      const { probe: networkProbe, ttlMs, deregisterAfterMs } = definitions.get(id)!;
+      const probe = commands.get(id) ?? networkProbe;
+      if (!isDeepStrictEqual(this.#running.get(id)?.probe, probe)) this.#stopCheck(id);
+      const running = this.#running.get(id) ?? this.#startCheck(id, probe);
+      if (probe === undefined && running.ttl?.ms !== ttlMs) this.#startTtl(id, running, ttlMs);
+      this.#updateDeregistration(check, running, deregisterAfterMs);
+    }
+  }
+
+  /** Restarts the TTL of a check, if it has one. */
+  restartTtl(checkId: string): void {
+    const running = this.#running.get(checkId);
+    if (running?.ttl !== undefined) this.#startTtl(checkId, running, running.ttl.ms);
+  }
+
+  stop(): void {
+    for (const id of this.#running.keys()) this.#stopCheck(id);
+  }
+
+  #startCheck(id: string, probe: RunningCheck['probe']): RunningCheck {
+    const running = { probe, controller: new AbortController() };
+    this.#running.set(id, running);
+    if (probe !== undefined) void this.#runProbe(id, probe, running.controller.signal);
+    return running;
+  }
+
+  #stopCheck(id: string): void {
+    const running = this.#running.get(id);
+    if (running === undefined) return;
+    this.#running.delete(id);
+    running.controller.abort();
+    running.ttl?.cancel();
+    running.deregistration?.cancel();
+    running.ttl = undefined;
+    running.deregistration = undefined;
+  }
+
+  #runProbe(id: string, probe: Probe | CommandProbe, signal: AbortSignal): Promise<void> {
+    const streak = new ResultStreak(probe);
+    let check: Check | undefined;
+    let couldRun = true;
+    const run = async (): Promise<void> => {
+      try {
+        check ??= await loadCheck(probe);
+        const result = await runCheck(check, probe.timeoutMs, signal);
+        couldRun = true;
+        if (streak.record(result)) await this.#deps.onResult(id, result, () => !signal.aborted);
+      } catch (error) {
+        if (couldRun && !signal.aborted) this.#deps.onSkipped(id, error as Error);
+        couldRun = false;
+      }
+    };
+    const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };
+    return runPeriodically(run, schedule, signal);
+  }
+
+  #startTtl(id: string, running: RunningCheck, ms: number): void {
+    running.ttl?.cancel();
+    const result = { status: 'critical', output: 'TTL expired', timedOut: true } as const;
+    const expire = (): void => void this.#deps.onResult(id, result, () => running.ttl === timer);
+    const timer = { ms, cancel: this.#deps.time.after(ms, expire) };
+    running.ttl = timer;
+  }
+
+  #updateDeregistration({ id, status }: HealthCheck, running: RunningCheck, afterMs: number): void {
+    const ms = status === 'critical' ? afterMs : 0;
+    if ((running.deregistration?.ms ?? 0) === ms) return;
+    running.deregistration?.cancel();
+    running.deregistration = undefined;
+    if (ms === 0) return;
+    const expire = () => this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
+    const timer: Timer = { ms, cancel: this.#deps.time.after(ms, expire) };
+    running.deregistration = timer;
+  }
+}
+
+/** An agent that has only TTL checks does not load the probes. */
+async function loadCheck(probe: Probe | CommandProbe): Promise<Check> {
+  if ('args' in probe)
+    return (await import('../../health/probes/command-probe.js')).createCommandProbe(probe.args);
+  return (await import('../../health/probes/probe.js')).createProbe(probe.target);
+}

@@ -1,0 +1,143 @@
+/** The agent's record of one instance, and the pure functions that change it. */
+import type { InstanceRef } from '../../api/managed-instances.js';
+import { validateSpec } from '../../catalog/registration-spec.js';
+import { buildInstance } from '../../codec/instance.js';
+import { validateExtensionSpec } from '../../codec/instance-extension.js';
+import { validateProbeTarget } from '../../health/probe-target.js';
+import {
+  applyExtensionSpec,
+  findCheck,
+  isNewResult,
+  toExtensionSpec,
+  withMaintenance,
+  withResult,
+} from '../../model/extension-changes.js';
+import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import { asRevision, NO_INDEX } from '../../model/id-types.js';
+import type { Instance, InstanceSpec } from '../../model/instance.js';
+import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
+import { validateName } from '../../model/path.js';
+import { toIdentity } from './identities.js';
+import type { CommandProbe, ServiceDefinition } from './service-definition.js';
+
+export interface InstanceRecord {
+  /** An empty address stands for the address of this host. */
+  readonly spec: InstanceSpec;
+  /** The service file. Undefined if the instance was registered through the local API. */
+  readonly file: string | undefined;
+  /** Undefined stands for the agent's own credentials. */
+  readonly token: string | undefined;
+  /** Orders the registrations of this agent. It is unrelated to the cluster's revisions. */
+  readonly incarnation: number;
+  readonly extension: InstanceExtension;
+  /** The command checks, by check ID. */
+  readonly commands: ReadonlyMap<string, CommandProbe>;
+}
+
+/** Stands in for the address of this host, which may not have been detected yet. */
+const PLACEHOLDER_ADDRESS = '127.0.0.1';
+
+export function toKey({ service, id }: InstanceRef): string {
+  return `${service}/${id}`;
+}
+
+/** Local changes have a time, but no revision. */
+export function toStamp(time: number) {
+  return { revision: NO_INDEX, time };
+}
+
+export function fromDefinition(
+  { file, spec, checks, protocolData, token }: ServiceDefinition,
+  previous: InstanceRecord | undefined,
+  { incarnation, time }: { readonly incarnation: number; readonly time: number },
+): InstanceRecord {
+  // `applyExtensionSpec` keeps the result of every kind of check except that of a command.
+  const keepResult = (check: CheckSpec): CheckSpec => {
+    const { status, output } = findCheck(previous?.extension, check.id) ?? check;
+    return { ...check, status, output };
+  };
+  const extensionSpec = { checks: checks.map(keepResult), ...(protocolData && { protocolData }) };
+  return {
+    spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? time },
+    file,
+    token,
+    incarnation,
+    extension: applyExtensionSpec(previous?.extension, extensionSpec, toStamp(time)),
+    commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
+  };
+}
+
+/** Returns the same record if the check is gone, or the result does not change it. */
+export function recordResult(
+  record: InstanceRecord,
+  { checkId, result }: { readonly checkId: string; readonly result: CheckResult },
+  time: number,
+): InstanceRecord {
+  const check = findCheck(record.extension, checkId);
+  if (check === undefined || !isNewResult(record.extension, check, result)) return record;
+  return { ...record, extension: withResult(record.extension, { check, result }, toStamp(time)) };
+}
+
+/** Returns the record with all its checks critical and without a result. */
+export function resetChecks(record: InstanceRecord, output: string, time: number): InstanceRecord {
+  const extensionSpec = toExtensionSpec(record.extension);
+  const checks = extensionSpec.checks.map(({ timedOut: _, ...check }) => {
+    return { ...check, status: 'critical' as const, output };
+  });
+  const extension = applyExtensionSpec(undefined, { ...extensionSpec, checks }, toStamp(time));
+  const { maintenance } = record.extension.health;
+  return { ...record, extension: { ...extension, health: { ...extension.health, maintenance } } };
+}
+
+/** Returns whether the check gets its results from heartbeats, and not from the agent. */
+export function isTtlCheck({ extension, commands }: InstanceRecord, checkId: string): boolean {
+  return extension.definitions.get(checkId)?.probe === undefined && !commands.has(checkId);
+}
+
+/** Returns an error message if the cluster would reject the instance, or a check cannot run. */
+export function validateRecord(record: InstanceRecord, host: string): string | undefined {
+  const { spec, extension } = record;
+  const idError = validateName(spec.id);
+  if (idError !== undefined) return `id: ${idError}`;
+  for (const { id } of extension.health.checks) {
+    const { ttlMs = 0, probe } = extension.definitions.get(id) ?? {};
+    if (isTtlCheck(record, id) && ttlMs === 0)
+      return `check "${id}" has no TTL and nothing to probe: give it one of them`;
+    const targetError = probe && validateProbeTarget(probe.target);
+    if (targetError !== undefined) return `check "${id}": ${targetError}`;
+  }
+  return (
+    validateSpec({ ...spec, address: spec.address || PLACEHOLDER_ADDRESS }) ??
+    validateExtensionSpec({ ...toExtensionSpec(extension), host })
+  );
+}
+
+export function matchesFilter({ spec, extension }: InstanceRecord, filter: ManagedFilter): boolean {
+  const { id = spec.id, idPrefix = '', checkId } = filter;
+  const hasCheck = checkId === undefined || findCheck(extension, checkId) !== undefined;
+  return spec.id === id && spec.id.startsWith(idPrefix) && hasCheck;
+}
+
+export interface HostView {
+  readonly host: string;
+  /** The address of this host, or an empty string if it is not known yet. */
+  readonly address: string;
+  /** The reason, if the host is in maintenance mode. */
+  readonly maintenance: string | undefined;
+}
+
+/** Returns the instance as a member would hold it if it were a managed instance. */
+export function toInstance(record: InstanceRecord, view: HostView): Instance {
+  const { spec, token } = record;
+  const incarnation = asRevision(record.incarnation);
+  const revisions = { incarnation, createRevision: incarnation, modifyRevision: incarnation };
+  const mode = { scope: 'host', reason: view.maintenance } as const;
+  const owner = { host: view.host, identities: token === undefined ? [] : [toIdentity(token)] };
+  return buildInstance(
+    { ...spec, address: spec.address || view.address },
+    {
+      stat: { ...revisions, sequence: 0, ordinal: 0 },
+      extension: { ...withMaintenance(record.extension, mode, toStamp(0)), owner },
+    },
+  );
+}

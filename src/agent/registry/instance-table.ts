@@ -1,0 +1,253 @@
+/**
+ * The instances of this host. It stores each one, runs its checks and keeps it registered. Changes
+ * run one at a time, and none of them waits for the cluster.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { overloadedError, RollcallError } from '../../model/errors.js';
+import { getMaintenanceReason } from '../../model/extension-changes.js';
+import type { CheckResult } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import type { AgentContext } from '../context.js';
+import { InstanceChecks } from './instance-checks.js';
+import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
+import { type DesiredInstance, type InstanceSync, isRefusal } from './instance-sync.js';
+import { PENDING_CHANGES_MAX } from './limits.js';
+import type { RegistryMetrics, RemovalReason } from './metrics.js';
+import type { IdentitySession, Sessions } from './sessions.js';
+import type { StateFiles } from './state-files.js';
+import { type StoredInstance, toStoredInstance } from './stored-instance.js';
+
+export interface InstanceTableDeps {
+  readonly context: AgentContext;
+  readonly sessions: Sessions;
+  readonly metrics: RegistryMetrics;
+  readonly instanceFiles: StateFiles<StoredInstance>;
+  /** Holds the reason while the host is in maintenance mode. */
+  readonly hostFiles: StateFiles<string>;
+  readonly bootId: string;
+}
+
+export interface Entry {
+  record: InstanceRecord;
+  readonly session: IdentitySession;
+  readonly sync: InstanceSync;
+  readonly checks: InstanceChecks;
+  /** The last error that was logged, so that retries do not repeat it. */
+  loggedError?: string | undefined;
+}
+
+export class InstanceTable {
+  readonly #deps: InstanceTableDeps;
+  readonly #entries = new Map<string, Entry>();
+  /** The deregistrations in progress, by key. */
+  readonly #removals = new Map<string, Promise<void>>();
+  #hostMaintenance: string | undefined;
+  #incarnation = 0;
+  #lastChange: Promise<unknown> = Promise.resolve();
+  #pendingChanges = 0;
+  #isStopped = false;
+
+  constructor(deps: InstanceTableDeps, hostMaintenance: string | undefined) {
+    this.#deps = deps;
+    this.#hostMaintenance = hostMaintenance;
+  }
+
+  get entries(): readonly Entry[] {
+    return [...this.#entries.values()];
+  }
+
+  get hostMaintenance(): string | undefined {
+    return this.#hostMaintenance;
+  }
+
+  get(key: string): Entry | undefined {
+    return this.#entries.get(key);
+  }
+
+  nextIncarnation(): number {
+    return ++this.#incarnation;
+  }
+
+  toInstance({ record, sync }: Entry): Instance {
+    const { host, address = sync.address ?? '' } = this.#deps.context.settings;
+    return toInstance(record, { host, address, maintenance: this.#hostMaintenance });
+  }
+
+  /** Runs a requested change after all earlier ones. Only a change may call the methods below. */
+  async change<T>(run: () => T | Promise<T>): Promise<T> {
+    if (this.#isStopped)
+      throw new RollcallError('UNAVAILABLE', 'the agent is stopping; retry when it has started');
+    if (this.#pendingChanges >= PENDING_CHANGES_MAX)
+      throw overloadedError(`${PENDING_CHANGES_MAX} changes are waiting for the agent's disk`);
+    this.#pendingChanges++;
+    return this.#enqueue(run).finally(() => this.#pendingChanges--);
+  }
+
+  /** Stores a record and then applies it. If it cannot be stored, nothing changes. */
+  async put(record: InstanceRecord): Promise<Entry> {
+    const { sessions, instanceFiles, bootId } = this.#deps;
+    try {
+      // Fail before the write if the token cannot be used.
+      sessions.get(record.token);
+      await instanceFiles.write(toKey(record.spec), toStoredInstance(record, bootId));
+      return this.apply(record);
+    } finally {
+      sessions.closeIfUnused(record.token);
+    }
+  }
+
+  /** Applies a record and then stores it. It stays in effect if it cannot be stored. */
+  set(record: InstanceRecord): Promise<void> {
+    const { instanceFiles, bootId } = this.#deps;
+    const key = toKey(record.spec);
+    if (isDeepStrictEqual(this.#entries.get(key)?.record, record)) return Promise.resolve();
+    this.apply(record);
+    return instanceFiles.tryWrite(key, toStoredInstance(record, bootId));
+  }
+
+  /** Applies a record without storing it. */
+  apply(record: InstanceRecord): Entry {
+    const key = toKey(record.spec);
+    const session = this.#deps.sessions.get(record.token);
+    const previous = this.#entries.get(key);
+    if (previous !== undefined && previous.session !== session) this.#unregister(previous);
+    const entry = this.#entries.get(key) ?? this.#createEntry(record, session);
+    this.#entries.set(key, entry);
+    this.#incarnation = Math.max(this.#incarnation, record.incarnation);
+    entry.record = record;
+    entry.sync.update(this.#toDesired(record));
+    entry.checks.update(record);
+    return entry;
+  }
+
+  /** Removes an instance from the disk and then from the cluster. */
+  async delete(entry: Entry): Promise<void> {
+    await this.#deps.instanceFiles.write(toKey(entry.record.spec), undefined);
+    this.#unregister(entry);
+  }
+
+  /** Like `delete`, but the instance is deregistered even if its file cannot be removed. */
+  discard(entry: Entry): Promise<void> {
+    this.#unregister(entry);
+    return this.#deps.instanceFiles.tryWrite(toKey(entry.record.spec), undefined);
+  }
+
+  async setHostMaintenance(reason: string | undefined): Promise<void> {
+    if (reason === this.#hostMaintenance) return;
+    await this.#deps.hostFiles.write('maintenance', reason);
+    this.#hostMaintenance = reason;
+    for (const { sync, record } of this.#entries.values()) sync.update(this.#toDesired(record));
+  }
+
+  /** Records the result of a check. A full disk does not keep it from the cluster. */
+  recordResult(entry: Entry, checkId: string, result: CheckResult): Promise<void> {
+    const time = this.#deps.context.time.wallMs();
+    const record = recordResult(entry.record, { checkId, result }, time);
+    if (record === entry.record) return Promise.resolve();
+    const { service, id } = record.spec;
+    const { status, output } = result;
+    this.#deps.context.logger.info({ service, id, checkId, output }, `a check is ${status}`);
+    return this.set(record);
+  }
+
+  /** Stops accepting changes, finishes those that were accepted, and stops the checks. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#lastChange;
+    for (const { checks } of this.#entries.values()) checks.stop();
+    await this.#deps.instanceFiles.flush();
+  }
+
+  #enqueue<T>(run: () => T | Promise<T>): Promise<T> {
+    const result = this.#lastChange.then(run);
+    this.#lastChange = result.catch(() => {});
+    return result;
+  }
+
+  /** Runs a change that the agent itself initiates, unless the instance is gone by then. */
+  async #changeEntry(entry: Entry, run: () => void): Promise<void> {
+    if (this.#isStopped) return;
+    await this.#enqueue(() => {
+      if (this.#entries.get(toKey(entry.record.spec)) === entry) run();
+    });
+  }
+
+  #createEntry(record: InstanceRecord, session: IdentitySession): Entry {
+    const { time, logger } = this.#deps.context;
+    const { service, id } = record.spec;
+    const checks = new InstanceChecks({
+      time,
+      onResult: (checkId, result, isCurrent) =>
+        this.#changeEntry(entry, () => {
+          if (isCurrent()) void this.recordResult(entry, checkId, result);
+        }),
+      onCriticalTooLong: (checkId, isCurrent) =>
+        this.#end(entry, 'critical', `its check "${checkId}" was critical for too long`, isCurrent),
+      onSkipped: (checkId, { message }) =>
+        logger.warn(
+          { event: 'check.skipped', service, id, checkId },
+          `cannot run a health check: ${message}`,
+        ),
+    });
+    const listener = {
+      onError: (error: RollcallError) => this.#onSyncError(entry, error),
+      onEnded: ({ code, message }: RollcallError) =>
+        this.#end(entry, code === 'DEREGISTERED' ? 'deregistered' : 'replaced', message),
+    };
+    const predecessor = this.#removals.get(toKey(record.spec));
+    const sync = session.add(this.#toDesired(record), listener, predecessor);
+    const entry: Entry = { record, session, sync, checks };
+    return entry;
+  }
+
+  /** A session instance has one maintenance mode. That of the instance takes precedence. */
+  #toDesired({ spec: { registeredAt: _, ...spec }, extension }: InstanceRecord): DesiredInstance {
+    return {
+      spec: { ...spec, address: spec.address || (this.#deps.context.settings.address ?? '') },
+      checks: extension.health.checks.map(({ id, kind, status, output }) => {
+        return { id, kind, status, output };
+      }),
+      protocolData: extension.protocolData,
+      maintenance: getMaintenanceReason(extension, 'instance') ?? this.#hostMaintenance,
+    };
+  }
+
+  /** A local client's registration ends when its token is refused. All others are retried. */
+  #onSyncError(entry: Entry, error: RollcallError): void {
+    const { spec, file, token } = entry.record;
+    const isAuthError = error.code === 'UNAUTHENTICATED' || error.code === 'DENIED';
+    if (isAuthError && file === undefined && token !== undefined)
+      return this.#end(entry, 'denied', error.message);
+    if (!isRefusal(error) || entry.loggedError === error.code) return;
+    entry.loggedError = error.code;
+    this.#deps.context.logger.warn(
+      { event: 'agent.registration_failed', service: spec.service, id: spec.id, file },
+      `cannot register ${toKey(spec)}, and will retry: ${error.message}`,
+    );
+  }
+
+  #end(entry: Entry, reason: RemovalReason, detail: string, isCurrent = () => true): void {
+    void this.#changeEntry(entry, () => {
+      if (!isCurrent()) return;
+      const { spec, file } = entry.record;
+      const remedy = file === undefined ? 'register it again' : 'reload the agent';
+      this.#deps.metrics.removals.inc({ reason });
+      this.#deps.context.logger.warn(
+        { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },
+        `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${remedy}`,
+      );
+      void this.discard(entry);
+    });
+  }
+
+  #unregister({ record, session, sync, checks }: Entry): void {
+    const key = toKey(record.spec);
+    this.#entries.delete(key);
+    checks.stop();
+    const removal = session.remove(sync).then(() => {
+      if (this.#removals.get(key) === removal) this.#removals.delete(key);
+      this.#deps.sessions.closeIfUnused(record.token);
+    });
+    this.#removals.set(key, removal);
+  }
+}

@@ -1,0 +1,13 @@
+/** Limits of the agent's registry, each with the reason for its value. */
+
+/**
+ * Maximum number of instances from service files, and separately of those from the local API, so
+ * that local clients cannot make a reload fail. Each has a state file and its check timers.
+ */
+export const INSTANCES_MAX = 1_000;
+/** Maximum number of identities, counted in the same way. Each has a client and a session. */
+export const IDENTITIES_MAX = 64;
+/** Maximum number of changes from local clients that wait for the disk. */
+export const PENDING_CHANGES_MAX = 1_024;
+/** The number of recently identified tokens that are kept. */
+export const RECENT_TOKENS_MAX = 1_024;

@@ -1,0 +1,83 @@
+/** The agent's registry: the instances of this host, their health checks and their sessions. */
+import type { AgentContext, PreparedChange } from '../context.js';
+import type { LocalIdentities, LocalInstances } from '../local-instances.js';
+import { ApiInstances } from './api-instances.js';
+import { FileServices } from './file-services.js';
+import { RecentIdentities } from './identities.js';
+import { type InstanceRecord, toKey } from './instance-record.js';
+import { InstanceTable } from './instance-table.js';
+import { createCounters, createGauges } from './metrics.js';
+import type { ServiceDefinition } from './service-definition.js';
+import { type SessionFile, Sessions } from './sessions.js';
+import { StateFiles } from './state-files.js';
+import { fromStoredInstance, readBootId, type StoredInstance } from './stored-instance.js';
+
+export interface Registry {
+  readonly instances: LocalInstances;
+  readonly identities: LocalIdentities;
+  /**
+   * Prepares to replace the services of the service files. An invalid service is logged and keeps
+   * its previous definition. The first commit also removes what an earlier run has left in the
+   * cluster, so it is needed even without service files.
+   */
+  prepare(services: readonly ServiceDefinition[]): Promise<PreparedChange>;
+  /** Stops accepting changes, drains and deregisters. The next start registers the same again. */
+  leave(): Promise<void>;
+  /** Stops, and leaves the sessions and instances in the cluster for the next start to resume. */
+  close(): Promise<void>;
+}
+
+/** Restores the registrations of the previous run. It does not wait for the cluster. */
+export async function startRegistry(context: AgentContext): Promise<Registry> {
+  const metrics = createCounters(context.metrics);
+  const onWriteError = () => metrics.writeErrors.inc();
+  const instanceFiles = new StateFiles<StoredInstance>(context, 'instances', onWriteError);
+  const sessionFiles = new StateFiles<SessionFile>(context, 'sessions', onWriteError);
+  const hostFiles = new StateFiles<string>(context, 'host', onWriteError);
+  const now = { bootId: await readBootId(), time: context.time.wallMs() };
+  const records = (await instanceFiles.load()).map((stored) => fromStoredInstance(stored, now));
+  const [hostMaintenance] = await hostFiles.load();
+  const sessions = new Sessions(context, sessionFiles, await sessionFiles.load());
+  const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId: now.bootId };
+  const table = new InstanceTable(deps, hostMaintenance);
+  createGauges(context.metrics, () => table.entries);
+  for (const record of records.filter(({ file }) => file === undefined)) {
+    const error = restore(record, table, context);
+    if (error === undefined) continue;
+    const { service, id } = record.spec;
+    context.logger.warn(
+      { event: 'agent.registration_ended', service, id, reason: 'denied' },
+      `${toKey(record.spec)} is no longer registered: ${error}`,
+    );
+    await instanceFiles.tryWrite(toKey(record.spec), undefined);
+  }
+  const fileRecords = records.filter(({ file }) => file !== undefined);
+  const fileServices = new FileServices({ ...deps, table }, fileRecords);
+  const identities = new RecentIdentities();
+  let stopped: Promise<void> | undefined;
+  const stop = (mode: 'leave' | 'detach'): Promise<void> =>
+    (stopped ??= table.stop().then(() => sessions.stop(mode)));
+  return {
+    instances: new ApiInstances(context, table, identities),
+    identities,
+    prepare: async (services) => fileServices.prepare(services),
+    leave: () => stop('leave'),
+    close: () => stop('detach'),
+  };
+}
+
+/** Restores a local client's registration, or returns why the current settings rule it out. */
+function restore(
+  record: InstanceRecord,
+  table: InstanceTable,
+  { settings }: AgentContext,
+): string | undefined {
+  if (record.token === undefined && !settings.allowsLocalRegistration)
+    return 'it has no token, and the agent was started without --allow-local-registration';
+  try {
+    table.apply(record);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}

@@ -1,0 +1,131 @@
+/** A private directory of JSON files with checksums. A damaged file affects no other. */
+import { createHash } from 'node:crypto';
+import { readdir, readFile, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { syncDirectory, writeFileAtomic } from '../../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
+import { RollcallError } from '../../model/errors.js';
+import type { AgentContext } from '../context.js';
+
+const FORMAT_VERSION = 1;
+
+interface Envelope<Value> {
+  readonly version: number;
+  /** A copy on another host, as in a machine image, must not resume this host's sessions. */
+  readonly host: string;
+  readonly value: Value;
+}
+
+function hash(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}
+
+export class StateFiles<Value> {
+  readonly #context: Pick<AgentContext, 'settings' | 'logger'>;
+  readonly #directory: string;
+  readonly #onWriteError: () => void;
+  /** The write in progress and the one that follows it, by key. */
+  readonly #writes = new Map<string, { last: Promise<void>; next?: { value?: Value } }>();
+  #isFailing = false;
+
+  constructor(
+    context: Pick<AgentContext, 'settings' | 'logger'>,
+    name: string,
+    onWriteError: () => void,
+  ) {
+    this.#context = context;
+    this.#directory = join(context.settings.dataDir, 'registry', name);
+    this.#onWriteError = onWriteError;
+  }
+
+  /** Creates the directory and reads all files. A file that cannot be used is renamed. */
+  async load(): Promise<Value[]> {
+    const values: Value[] = [];
+    for (const name of await this.#list()) {
+      const path = join(this.#directory, name);
+      if (name.includes('.unfinished-')) await rm(path, { force: true });
+      if (!name.endsWith('.state')) continue;
+      try {
+        values.push(this.#parse(await readFile(path, 'utf8')));
+      } catch (error) {
+        this.#context.logger.error(
+          { event: 'agent.state_damaged', file: path },
+          `ignoring the state file ${path}: ${(error as Error).message}; what it held must be registered or set again`,
+        );
+        await rename(path, `${path}.damaged`).catch(() => {});
+      }
+    }
+    return values;
+  }
+
+  /**
+   * Writes the file of a key, or removes it if `value` is undefined. Writes that have not begun are
+   * merged. Rejects with UNAVAILABLE, in which case the old file is unchanged.
+   */
+  write(key: string, value: Value | undefined): Promise<void> {
+    const entry = this.#writes.get(key) ?? { last: Promise.resolve() };
+    const isQueued = entry.next !== undefined;
+    entry.next = value === undefined ? {} : { value };
+    if (isQueued) return entry.last;
+    const writeNext = async (): Promise<void> => {
+      const next = entry.next!;
+      delete entry.next;
+      await this.#writeFile(key, next.value).finally(() => {
+        if (entry.next === undefined) this.#writes.delete(key);
+      });
+    };
+    entry.last = entry.last.then(writeNext, writeNext);
+    this.#writes.set(key, entry);
+    return entry.last;
+  }
+
+  /** Like `write`, for a change that takes effect even if it cannot be stored. It is logged. */
+  tryWrite(key: string, value: Value | undefined): Promise<void> {
+    return this.write(key, value).catch(() => {});
+  }
+
+  async flush(): Promise<void> {
+    await Promise.allSettled([...this.#writes.values()].map(({ last }) => last));
+  }
+
+  async #list(): Promise<string[]> {
+    try {
+      await makeDirectory(this.#directory, PRIVATE_DIR_MODE);
+      return await readdir(this.#directory);
+    } catch (cause) {
+      const text = `cannot open ${this.#directory}: ${(cause as Error).message}; the agent's user must be able to write to the data directory`;
+      throw new RollcallError('UNAVAILABLE', text, { cause });
+    }
+  }
+
+  #parse(text: string): Value {
+    const [checksum, json = ''] = text.split('\n');
+    if (checksum !== hash(json)) throw new Error('its checksum does not match');
+    const { version, host, value } = JSON.parse(json) as Envelope<Value>;
+    if (version !== FORMAT_VERSION)
+      throw new Error(`it has format ${version}, and this version reads ${FORMAT_VERSION}`);
+    if (host !== this.#context.settings.host) throw new Error(`it belongs to the host ${host}`);
+    return value;
+  }
+
+  async #writeFile(key: string, value: Value | undefined): Promise<void> {
+    const path = join(this.#directory, `${hash(key)}.state`);
+    try {
+      if (value === undefined) {
+        await rm(path, { force: true });
+        return await syncDirectory(this.#directory);
+      }
+      const { host } = this.#context.settings;
+      const json = JSON.stringify({ version: FORMAT_VERSION, host, value });
+      const text = `${hash(json)}\n${json}\n`;
+      await writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text));
+      this.#isFailing = false;
+    } catch (cause) {
+      const text = `cannot store the agent's state in ${this.#directory}: ${(cause as Error).message}; free disk space, or check the permissions`;
+      if (!this.#isFailing) this.#context.logger.error({ event: 'agent.state_write_failed' }, text);
+      this.#isFailing = true;
+      this.#onWriteError();
+      throw new RollcallError('UNAVAILABLE', text, { cause });
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/** Tests the agent's registry against a cluster that enforces access control. */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { IDENTITIES_MAX } from '../../../src/agent/registry/limits.js';
+import type { ServiceDefinition } from '../../../src/agent/registry/service-definition.js';
+import { type Client, connect } from '../../../src/client/index.js';
+import { apiService, fileService, TestRegistry, ttlCheck } from '../../support/agent/registry.js';
+import { errorWith } from '../../support/errors.js';
+import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+
+const PASSING = { status: 'passing', output: '' } as const;
+
+let harness: Harness;
+let admin: Client;
+let agentToken: string;
+
+beforeAll(async () => {
+  harness = await Harness.start();
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  const token = (await harness.readDataFile('owner.token')).trim();
+  admin = connect(harness.address, { token, timeoutMs: WAIT_TIMEOUT_MS });
+  agentToken = await admin.admin.access.createToken('agent', { roles: ['service'] });
+  await admin.admin.access.setRoles('cert:ann', ['admin']);
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+});
+
+afterAll(async () => {
+  await admin.close();
+  await harness.stop();
+});
+
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 10 });
+const read = async (service: string) => (await admin.instances(service)).instances;
+const createToken = (service: string) => admin.admin.access.createToken(service, { service });
+const SETTINGS = { allowsLocalRegistration: false };
+
+function startAgent(services: readonly ServiceDefinition[] = []): Promise<TestRegistry> {
+  return new TestRegistry([harness.address], { token: agentToken }).start(services, SETTINGS);
+}
+
+const listSessionFiles = ({ dataDir }: TestRegistry) => readdir(join(dataDir, 'registry/sessions'));
+
+test('a registration without a token, or with one that the cluster refuses, fails', async () => {
+  const agent = await startAgent();
+  const register = (token?: string) =>
+    agent.instances.register(apiService('bank'), agent.caller(token));
+  await expect(register()).rejects.toEqual(errorWith('DENIED', '--allow-local-registration'));
+  await expect(register('wrong')).rejects.toEqual(errorWith('UNAUTHENTICATED'));
+  await expect(register(await createToken('shop'))).rejects.toEqual(errorWith('DENIED', 'bank'));
+  expect(await agent.list()).toEqual([]);
+  await poll(() => listSessionFiles(agent)).toHaveLength(1);
+});
+
+test("a token's registration survives a restart, and ends when the token is revoked", async () => {
+  const agent = await startAgent([fileService('other')]);
+  await agent.instances.register(apiService('cart'), agent.caller(await createToken('cart')));
+  const before = await read('cart');
+  await agent.registry.close();
+  await agent.start([fileService('other')], SETTINGS);
+  await poll(() => agent.countSynced()).toBe(2);
+  expect(await read('cart')).toEqual(before);
+  await admin.admin.access.remove('token', 'cart', { allowDeregistrations: true });
+  await poll(() => agent.list()).toEqual(['other:UP']);
+  await poll(() => read('cart')).toEqual([]);
+  expect(agent.logs).toMatchObject([{ event: 'agent.registration_ended', reason: 'denied' }]);
+  await poll(() => listSessionFiles(agent)).toHaveLength(1);
+});
+
+test("a token cannot change another's instance, or the definition of a file's", async () => {
+  const [owner, other] = [await createToken('mail'), agentToken];
+  const agent = await startAgent([
+    { ...fileService('mail', [ttlCheck('beat')], { id: 'file' }), token: owner },
+  ]);
+  const { instances } = agent;
+  await instances.register(apiService('mail', [ttlCheck('beat')]), agent.caller(owner));
+  const changeDefinition = (id: string, token: string) => [
+    instances.register(apiService('mail', [], { id }), agent.caller(token)),
+    instances.deregister({ service: 'mail', id }, agent.caller(token)),
+    instances.putCheck({ service: 'mail', id }, ttlCheck('new'), agent.caller(token)),
+    instances.removeCheck({ service: 'mail', id }, 'beat', agent.caller(token)),
+  ];
+  const changeHealth = (id: string, token: string) => [
+    instances.report({ service: 'mail', id, checkId: 'beat' }, PASSING, agent.caller(token)),
+    instances.setMaintenance({ service: 'mail', id }, undefined, agent.caller(token)),
+  ];
+  const results = await Promise.allSettled([
+    ...changeDefinition('a', other),
+    ...changeDefinition('file', owner),
+    ...changeHealth('a', other),
+    ...changeHealth('file', other),
+  ]);
+  expect(results).toEqual(Array(12).fill({ status: 'rejected', reason: errorWith('DENIED') }));
+  await Promise.all([...changeHealth('a', owner), ...changeHealth('file', owner)]);
+  expect(await agent.list()).toEqual(['mail:UP', 'mail:UP']);
+});
+
+test("maintenance of the host needs an operator's token", async () => {
+  const agent = await startAgent();
+  const enable = (token?: string) =>
+    agent.instances.setMaintenance(undefined, 'kernel', agent.caller(token));
+  await expect(enable()).rejects.toEqual(errorWith('DENIED'));
+  await expect(enable('wrong')).rejects.toEqual(errorWith('UNAUTHENTICATED'));
+  await expect(enable(await createToken('blog'))).rejects.toEqual(errorWith('DENIED'));
+  await enable(await admin.admin.access.createToken('ops', { roles: ['operator'] }));
+  expect(await agent.instances.getHostMaintenance(agent.caller())).toBe('kernel');
+});
+
+test('while the cluster is unreachable, the number of unverified tokens is bounded', async () => {
+  const agent = await new TestRegistry(['127.0.0.1:1'], { failFast: true }).start();
+  const register = (id: string) =>
+    agent.instances.register(apiService('web', [], { id }), agent.caller(id));
+  await Promise.all(Array.from({ length: IDENTITIES_MAX }, (_, i) => register(`t${i}`)));
+  await expect(register('extra')).rejects.toEqual(errorWith('QUOTA_EXCEEDED', 'tokens'));
+  await register('t0');
+});
