@@ -158,6 +158,8 @@ export class Exchange implements CallHandler {
       const message = `the request cannot be forwarded: ${(error as Error).message}`;
       return this.fail(new ProxyError('bad_request', message));
     }
+    // Without an `Agent`, Node.js closes the socket after the response unless this is set.
+    upstream.shouldKeepAlive = this.#pool !== undefined;
     this.#upstream = upstream;
     this.#progressAtMs = this.#runtime.time.nowMs();
     upstream.on('response', (response) => this.#onResponse(upstream, response));
