@@ -1,0 +1,475 @@
+/** Tests how the agent's HTTP proxy forwards, balances and retries requests. */
+import { once } from 'node:events';
+import http from 'node:http';
+import https from 'node:https';
+import net from 'node:net';
+import { text } from 'node:stream/consumers';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import * as limits from '../../../src/agent/proxy/limits.js';
+import { startProxy } from '../../../src/agent/proxy/proxy.js';
+import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
+import {
+  connectRaw,
+  echoRequest,
+  getResponse,
+  listen,
+  openRequest,
+  type ProxyFixture,
+  serveHttp,
+  startProxyFixture,
+} from '../../support/agent/proxy.js';
+import { createAuthority } from '../../support/certificates.js';
+import { until } from '../../support/drill.js';
+import { freePorts } from '../../support/ports.js';
+
+let fixture: ProxyFixture;
+beforeEach(async () => {
+  fixture = await startProxyFixture();
+});
+
+async function addInstance(handler: http.RequestListener, tags = {}) {
+  return fixture.register('web', await serveHttp(handler), { tags });
+}
+
+/** Registers an instance whose requests the test handles, one for each call of the result. */
+async function addManualInstance() {
+  const requests: [http.IncomingMessage, http.ServerResponse][] = [];
+  await addInstance((request, response) => requests.push([request, response]));
+  return () => until(() => requests.shift(), 'a request');
+}
+
+/** Registers instances that reset the connection of the first request and echo the others. */
+async function addInstancesThatFailOnce(count: number) {
+  const seen = { requests: 0 };
+  for (let i = 0; i < count; i++)
+    await addInstance((request, response) => {
+      if (seen.requests++ > 0) echoRequest(request, response);
+      else request.resume().on('end', () => request.socket.destroy());
+    });
+  return seen;
+}
+
+const GET = 'GET / HTTP/1.1\r\nHost: web.localhost\r\n\r\n';
+
+describe('forwarding', () => {
+  test.each(['web.localhost:8658', 'WEB.rollcall.internal'])(
+    'a request for %s reaches an instance under its base path, without hop-by-hop headers',
+    async (host) => {
+      const port = await serveHttp(echoRequest);
+      await fixture.client.register('web', { address: '127.0.0.1', port, basePath: '/v2' });
+      const connection = 'x-private, content-length';
+      const headers = { host, connection, 'x-private': 1, 'proxy-authorization': 'p', 'x-kept': 1 };
+      const { body } = await fixture.send({ method: 'POST', path: '/a?b', headers, body: 'hello' });
+      expect(JSON.parse(body)).toEqual({
+        method: 'POST',
+        url: '/v2/a?b',
+        body: 'hello',
+        headers: {
+          host: `127.0.0.1:${port}`,
+          connection: 'keep-alive',
+          'content-length': '5',
+          'rollcall-hops': '1',
+          'x-kept': '1',
+        },
+      });
+    },
+  );
+
+  test('a response keeps its repeated headers and trailers, and its redirect stays in the proxy', async () => {
+    await addInstance(({ headers }, response) => {
+      response.writeHead(302, { location: `http://${headers.host}/b`, 'set-cookie': ['a', 'b'] });
+      response.addTrailers({ checksum: '7' });
+      response.end('moved');
+    });
+    expect(await fixture.send()).toMatchObject({
+      status: 302,
+      headers: { location: '/b', 'set-cookie': ['a', 'b'] },
+      trailers: { checksum: '7' },
+    });
+  });
+
+  test('an https instance is called over TLS, and its certificate is verified', async () => {
+    const { certificate: cert, key } = createAuthority('ca').issue('web');
+    const port = await listen(https.createServer({ cert, key }, (_, reply) => reply.end('tls')));
+    await fixture.client.register('web', { address: '127.0.0.1', port, protocol: 'https' });
+    expect(await fixture.send()).toMatchObject({ status: 502, error: 'connect_failed' });
+    vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect((await fixture.send()).body).toBe('tls');
+  });
+
+  test('consecutive requests share one connection, which closes when the instance leaves', async () => {
+    const sockets = new Set<net.Socket>();
+    const registration = await addInstance((request, response) => {
+      sockets.add(request.socket);
+      echoRequest(request, response);
+    });
+    await fixture.send();
+    await fixture.send({ method: 'POST', body: 'x' });
+    await fixture.send();
+    expect(sockets.size).toBe(1);
+    await Promise.all([once([...sockets][0]!, 'close'), registration.close()]);
+  });
+
+  test('both bodies stream while neither has ended', async () => {
+    await addInstance((request, response) => {
+      response.flushHeaders();
+      request.pipe(response);
+    });
+    const request = openRequest(fixture.port, { method: 'POST' });
+    request.flushHeaders();
+    const response = await getResponse(request);
+    request.write('first');
+    expect(String((await once(response, 'data'))[0])).toBe('first');
+    request.end('last');
+    expect(await text(response)).toBe('last');
+  });
+
+  test('large bodies pass intact in both directions', async () => {
+    await addInstance((request, response) => request.pipe(response));
+    const body = '0123456789'.repeat(2_000_000);
+    expect((await fixture.send({ method: 'PUT', body })).body === body).toBe(true);
+  });
+
+  test('the instance decides whether a request with Expect continues', async () => {
+    const server = http.createServer().on('checkContinue', (request, response) => {
+      if (request.url === '/no') return void response.writeHead(413).end();
+      response.writeContinue();
+      request.pipe(response);
+    });
+    await fixture.register('web', await listen(server));
+    const head =
+      'HTTP/1.1\r\nHost: web.localhost\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n';
+    const [accepted, rejected] = [connectRaw(fixture.port), connectRaw(fixture.port)];
+    accepted.socket.write(`POST /yes ${head}`);
+    await accepted.waitFor('100 Continue');
+    accepted.socket.write('body');
+    await accepted.waitFor('body');
+    rejected.socket.write(`POST /no ${head}`);
+    expect(await rejected.closed).toMatch(/^HTTP\/1.1 413/);
+  });
+
+  test('a WebSocket upgrade passes, with the bytes that follow both handshakes', async () => {
+    const server = http.createServer().on('upgrade', (request, socket) => {
+      const upgrade = `Connection: Upgrade\r\nUpgrade: ${request.headers.upgrade}`;
+      if (request.url === '/no') return void socket.end('HTTP/1.1 401 No\r\n\r\nlog in');
+      socket.write(`HTTP/1.1 101 Switching Protocols\r\n${upgrade}\r\n\r\nhello `);
+      socket.pipe(socket);
+    });
+    await fixture.register('web', await listen(server));
+    const head =
+      'HTTP/1.1\r\nHost: web.localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n';
+    const [accepted, rejected] = [connectRaw(fixture.port), connectRaw(fixture.port)];
+    accepted.socket.write(`GET / ${head}early `);
+    await accepted.waitFor('early');
+    await fixture.time.advance(2 * limits.RESPONSE_TIMEOUT_MS);
+    accepted.socket.end('late');
+    expect(await accepted.closed).toMatch(/^HTTP\/1.1 101.*websocket\r\n\r\nhello early late$/s);
+    rejected.socket.write(`GET /no ${head}`);
+    expect(await rejected.closed).toMatch(/^HTTP\/1.1 401.*log in/s);
+    await until(async () => (await fixture.readMetric('connections')) === 0, 'no connections');
+  });
+
+  test("requests that offer h2c, as Java's do, are forwarded with their bodies as HTTP/1.1", async () => {
+    await addInstance(echoRequest);
+    const agent = new http.Agent({ keepAlive: true });
+    const headers = {
+      connection: 'Upgrade, HTTP2-Settings',
+      upgrade: 'h2c',
+      'http2-settings': 'A',
+    };
+    for (const body of ['a', '', 'b'.repeat(500_000), 'c']) {
+      const echo = JSON.parse((await fixture.send({ method: 'POST', headers, body, agent })).body);
+      expect([echo.body, echo.headers.upgrade]).toEqual([body, undefined]);
+    }
+    expect(await fixture.readMetric('connections')).toBe(1);
+  });
+
+  test('pipelined requests are answered in order', async () => {
+    await addInstance(({ url }, response) => response.end(`<${url}>`));
+    const raw = connectRaw(fixture.port);
+    raw.socket.write(['/1', '/2', '/3'].map((path) => GET.replace('/', path)).join(''));
+    expect((await raw.waitFor('</3>')).match(/<.*?>/g)).toEqual(['</1>', '</2>', '</3>']);
+  });
+
+  test('closing the proxy lets a request in progress finish', async () => {
+    const nextRequest = await addManualInstance();
+    const pending = fixture.send();
+    const [, response] = await nextRequest();
+    const closed = fixture.proxy.close(1_000);
+    response.end('done');
+    expect((await pending).body).toBe('done');
+    await closed;
+  });
+});
+
+describe('load balancing', () => {
+  test('a POST whose connection is refused goes to another instance with its whole body', async () => {
+    await fixture.client.admin.setService('web', { policy: 'round-robin' });
+    await fixture.register('web', (await freePorts(1))[0]!);
+    await addInstance(echoRequest);
+    const body = 'x'.repeat(2 * limits.REPLAY_BYTES_MAX);
+    for (let i = 0; i < 2; i++)
+      expect(JSON.parse((await fixture.send({ method: 'POST', body })).body).body).toBe(body);
+    expect(await fixture.readMetric('retries_total')).toBeGreaterThan(0);
+  });
+
+  test.each([
+    ['GET', 0, 200],
+    ['PUT', limits.REPLAY_BYTES_MAX, 200],
+    ['PUT', limits.REPLAY_BYTES_MAX + 1, 502],
+    ['POST', 1, 502],
+  ])('a %s of %i bytes whose connection breaks gets %i', async (method, length, status) => {
+    const seen = await addInstancesThatFailOnce(2);
+    const body = 'x'.repeat(length);
+    const response = await fixture.send({ method, body });
+    expect([response.status, seen.requests]).toEqual([status, status === 200 ? 2 : 1]);
+    if (status === 200) expect(JSON.parse(response.body).body).toBe(body);
+  });
+
+  test.each([
+    { 'retry.maxAttempts': '1' },
+    { 'retry.budgetPercent': '0', 'retry.minRetries': '0' },
+  ])('the service settings %o prevent a retry', async (fields) => {
+    await fixture.client.admin.setService('web', { fields });
+    await addInstancesThatFailOnce(2);
+    expect(await fixture.send()).toMatchObject({ status: 502, error: 'bad_response' });
+  });
+
+  test('a GET on a stale keep-alive connection is sent again, and is not a failure', async () => {
+    const used = new Set<net.Socket>();
+    let requestCount = 0;
+    await addInstance(({ socket }, response) => {
+      requestCount++;
+      if (used.has(socket)) socket.destroy();
+      else response.end('ok');
+      used.add(socket);
+    });
+    expect([(await fixture.send()).body, (await fixture.send()).body]).toEqual(['ok', 'ok']);
+    expect([used.size, requestCount]).toEqual([2, 3]);
+    expect(await fixture.readMetric('attempts_total', 'error')).toBe(0);
+  });
+
+  test('an instance that responds with 500 is ejected, and the calls are reported', async () => {
+    await fixture.client.admin.setService('web', { policy: 'round-robin' });
+    await addInstance((_, response) => response.writeHead(500).end());
+    await addInstance((_, response) => response.end());
+    const statuses = [];
+    for (let i = 0; i < 30; i++) statuses.push((await fixture.send()).status);
+    expect(statuses.filter((status) => status === 500)).toHaveLength(5);
+    await fixture.context.client.close();
+    await expect
+      .poll(async () => (await fixture.client.calls()).services, { timeout: 20_000 })
+      .toMatchObject([{ service: 'web', requests: 30, failures: 5 }]);
+  });
+
+  test('the sticky header selects the side of a traffic split', async () => {
+    const split = { tag: 'version', value: '2', weight: 50, seed: 'x' };
+    for (const version of ['1', '2'])
+      await addInstance((_, reply) => reply.end(version), { version });
+    await fixture.client.admin.setService('web', { fields: toSplitFields(split) });
+    for (let i = 0; i < 30; i++) {
+      const { body } = await fixture.send({ headers: { 'x-user': `u${i}` } });
+      expect(body).toBe(isAssignedToNewVersion(split, `u${i}`) ? '2' : '1');
+    }
+  });
+
+  test.each([false, true])(
+    'a client abort closes the request to the instance and is not its failure (response begun: %s)',
+    async (hasBegun) => {
+      const nextRequest = await addManualInstance();
+      const request = openRequest(fixture.port).end();
+      const [, response] = await nextRequest();
+      if (hasBegun) await Promise.all([getResponse(request), response.write('x')]);
+      request.destroy();
+      await once(response, 'close');
+      expect(await fixture.readMetric('attempts_total', 'cancelled')).toBe(1);
+      expect(await fixture.readMetric('attempts_total')).toBe(1);
+    },
+  );
+
+  test('a response that breaks off is a failure, and the client sees it as incomplete', async () => {
+    const nextRequest = await addManualInstance();
+    const request = openRequest(fixture.port).end();
+    const [, upstream] = await nextRequest();
+    upstream.write('part');
+    const response = await getResponse(request);
+    upstream.destroy();
+    await expect(text(response)).rejects.toMatchObject({ code: 'ECONNRESET' });
+    expect(await fixture.readMetric('attempts_total', 'error')).toBe(1);
+  });
+
+  test('requests continue while the cluster is down', async () => {
+    await addInstance((_, response) => response.end('ok'));
+    await fixture.send();
+    await fixture.cluster.kill('r1');
+    expect((await fixture.send()).body).toBe('ok');
+  });
+});
+
+describe('http_proxy', () => {
+  test('an absolute URL names a service, or another host whose request is unchanged', async () => {
+    await addInstance((_, response) => response.end('service'));
+    const path = 'http://web.rollcall.internal/';
+    expect((await fixture.send({ path, headers: { host: 'other' } })).body).toBe('service');
+    const host = `localhost:${await serveHttp(echoRequest)}`;
+    const headers = { host, origin: 'https://example.com' };
+    const { body } = await fixture.send({ path: `http://${host}/a/../%7e?b`, headers });
+    expect(JSON.parse(body)).toMatchObject({ url: '/a/../%7e?b' });
+    expect(JSON.parse(body).headers).toEqual({ ...headers, connection: 'close' });
+  });
+
+  test('CONNECT opens a TCP tunnel to another host or to an instance', async () => {
+    const port = await listen(net.createServer((socket) => socket.pipe(socket)));
+    await fixture.register('db', port);
+    for (const target of [`127.0.0.1:${port}`, 'db.rollcall.internal:443']) {
+      const raw = connectRaw(fixture.port);
+      raw.socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n\r\nearly `);
+      await raw.waitFor('early');
+      raw.socket.end('late');
+      expect(await raw.closed).toMatch(/^HTTP\/1.1 200 [^\r]*\r\n\r\nearly late$/);
+    }
+  });
+
+  test('requests in a tunnel to port 80 of a service are proxied one by one', async () => {
+    await addInstance(echoRequest);
+    const raw = connectRaw(fixture.port);
+    raw.socket.write('CONNECT web.localhost:80 HTTP/1.1\r\nHost: web.localhost\r\n\r\n');
+    await raw.waitFor('200');
+    raw.socket.write(GET);
+    await raw.waitFor('"rollcall-hops":"1"');
+  });
+});
+
+describe('bad input', () => {
+  test.each([
+    [{ host: 'missing.localhost' }, 503, 'no_instance'],
+    [{ host: 'a/b.localhost' }, 400, 'bad_request'],
+    [{ host: 'rebound.example.com' }, 421, 'unknown_host'],
+    [{ origin: 'https://example.com' }, 403, 'foreign_origin'],
+    [{ origin: 'null' }, 403, 'foreign_origin'],
+    [{ 'sec-fetch-site': 'cross-site' }, 403, 'foreign_origin'],
+    [{ origin: 'http://localhost:3000', 'sec-fetch-site': 'cross-site' }, 200, undefined],
+  ])('a request with %o gets %i', async (headers, status, error) => {
+    await addInstance(echoRequest);
+    expect(await fixture.send({ headers })).toMatchObject({ status, error });
+  });
+
+  test('a 502 names the service, the instance and its address', async () => {
+    const [port] = await freePorts(1);
+    await fixture.register('web', port!, { id: 'web-1' });
+    const { status, body } = await fixture.send();
+    expect(status).toBe(502);
+    expect(body).toMatch(new RegExp(`web.*web-1.*127.0.0.1:${port}.*ECONNREFUSED`));
+  });
+
+  test.each([
+    'not HTTP\r\n\r\n',
+    'HTTP/1.1 099 Low\r\n\r\n',
+    'HTTP/1.1 200 \x01\r\nContent-Length: 0\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nA: \x01\r\nContent-Length: 0\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n',
+    'HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n',
+  ])('the response %j becomes a 502', async (response) => {
+    const server = net.createServer((socket) => socket.once('data', () => socket.end(response)));
+    await fixture.register('web', await listen(server));
+    expect(await fixture.send()).toMatchObject({ status: 502, error: 'bad_response' });
+  });
+
+  test('an instance that never responds causes a 504, but a slow upload does not', async () => {
+    const nextRequest = await addManualInstance();
+    const request = openRequest(fixture.port, { method: 'POST' });
+    const response = getResponse(request);
+    request.write('x');
+    const [upstream] = await nextRequest();
+    await fixture.time.advance(2 * limits.RESPONSE_TIMEOUT_MS);
+    request.end('y');
+    expect(await text(upstream)).toBe('xy');
+    await fixture.time.advance(limits.RESPONSE_TIMEOUT_MS + limits.SWEEP_MS);
+    expect((await response).statusCode).toBe(504);
+    expect(await fixture.readMetric('attempts_total', 'error')).toBe(1);
+  });
+
+  test.each(['127.0.0.1', 'localhost', '0.0.0.0'])(
+    'a URL or CONNECT for the proxy itself, as %s, gets 508',
+    async (host) => {
+      const target = `${host}:${fixture.port}`;
+      expect((await fixture.send({ path: `http://${target}/` })).status).toBe(508);
+      const raw = connectRaw(fixture.port);
+      raw.socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n\r\n`);
+      expect(await raw.closed).toMatch(/^HTTP\/1.1 508/);
+    },
+  );
+
+  test("an instance with the proxy's address gets 508", async () => {
+    await fixture.register('web', fixture.port);
+    expect(await fixture.send()).toMatchObject({ status: 508, error: 'loop' });
+  });
+
+  test('a request that an instance keeps forwarding to the proxy gets 508', async () => {
+    await addInstance(async ({ headers }, response) => {
+      const { status } = await fixture.send({ headers: { ...headers, host: 'web.localhost' } });
+      response.writeHead(status!).end();
+    });
+    expect((await fixture.send()).status).toBe(508);
+    expect(await fixture.readMetric('attempts_total')).toBe(limits.HOPS_MAX);
+  });
+
+  test('a client that never reads blocks only its own response, and is disconnected', async () => {
+    const nextRequest = await addManualInstance();
+    connectRaw(fixture.port).socket.pause().write(GET);
+    const [, response] = await nextRequest();
+    let sentBytes = 0;
+    const sendMore = (): void => {
+      sentBytes += 65_536;
+      response.write(Buffer.alloc(65_536), (error) => error || setImmediate(sendMore));
+    };
+    sendMore();
+    const other = fixture.send();
+    (await nextRequest())[1].end('ok');
+    expect((await other).body).toBe('ok');
+    await until(async () => {
+      await fixture.time.advance(limits.SEND_TIMEOUT_MS);
+      return response.destroyed;
+    }, 'the disconnect');
+    expect(sentBytes).toBeLessThan(64 * 2 ** 20);
+    expect(await fixture.readMetric('errors_total', 'slow_client')).toBe(1);
+    expect(await fixture.readMetric('attempts_total', 'error')).toBe(0);
+  });
+
+  test.each([
+    ['too many requests', GET.repeat(limits.PIPELINED_REQUESTS_MAX + 1)],
+    ['CONNECT behind a request', `${GET}CONNECT web.localhost:80 HTTP/1.1\r\n\r\n${GET}`],
+  ])('a client that pipelines %s is disconnected', async (_, requests) => {
+    await addManualInstance();
+    const raw = connectRaw(fixture.port);
+    raw.socket.write(requests);
+    expect(await raw.closed).toBe('');
+  });
+
+  test('a connection beyond the limit gets 503', async () => {
+    for (let i = 0; i < limits.CONNECTIONS_MAX; i++)
+      await once(connectRaw(fixture.port).socket, 'connect');
+    expect(await connectRaw(fixture.port).closed).toMatch(/^HTTP\/1.1 503.*overloaded/s);
+  });
+
+  test('requests for unknown names leave bounded subscriptions and no series, and idle ones are released', async () => {
+    await addInstance(echoRequest);
+    await fixture.send();
+    for (let i = 0; i < limits.SERVICES_MAX + 5; i++)
+      await fixture.send({ headers: { host: `unknown-${i}.localhost` } });
+    const countViews = () => fixture.context.client.describe().discoveries.length;
+    expect(countViews()).toBe(limits.SERVICES_MAX);
+    expect(await fixture.context.metrics.metrics()).not.toContain('unknown-');
+    expect(await fixture.readMetric('attempts_total', 'web')).toBe(1);
+    await fixture.time.advance(limits.SERVICE_IDLE_MS + limits.SOCKET_IDLE_MS);
+    expect([countViews(), await fixture.readMetric('attempts_total')]).toEqual([0, 0]);
+    expect((await fixture.send()).status).toBe(200);
+  });
+
+  test('the proxy does not listen on an address that other hosts can reach', async () => {
+    await expect(startProxy(fixture.context, { listen: '0.0.0.0:0' })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    });
+  });
+});
