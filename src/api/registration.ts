@@ -21,7 +21,7 @@ import type { CheckReport } from '../model/health-check.js';
 import type { PutCheck, RemoveCheck, SetMaintenance } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
-import { MIRRORED_FROM, type ProtocolData } from '../model/instance-extension.js';
+import { MIRRORED_FROM, type ProtocolData, toCatalogId } from '../model/instance-extension.js';
 import { fromStateEnum } from '../rpc/proto-conversions.js';
 import type { Service } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
@@ -112,15 +112,31 @@ export function parseRegisterRequest(
   return { spec, body: toRegisterCommand(spec, { isStatic, takeover, checks, protocolData }) };
 }
 
-/** Accepts protocol data only on a mirror's copy, for which `authorizeRegister` needs `operate`. */
+/**
+ * Accepts any protocol data on a mirror's copy, for which `authorizeRegister` needs `operate`.
+ * Other instances may have only the data that Consul's agent API would have given them.
+ */
 function parseProtocolData(
   { protocol, json }: wire.ProtocolData,
-  { tags }: InstanceSpec,
+  { id, tags }: InstanceSpec,
 ): ProtocolData | RollcallError {
-  if (tags[MIRRORED_FROM] === undefined)
-    return invalidArgument(`protocol_data needs the tag ${MIRRORED_FROM}: leave it to a mirror`);
+  if (tags[MIRRORED_FROM] === undefined && !(protocol === 'consul' && isOwnConsulData(json, id))) {
+    const exception = "unless it is Consul's, with the instance's own ID and no node";
+    return invalidArgument(`protocol_data needs the tag ${MIRRORED_FROM}, ${exception}`);
+  }
   if (protocol === 'consul' || protocol === 'eureka') return { protocol, json };
   return invalidArgument(`protocol_data.protocol must be consul or eureka, not "${protocol}"`);
+}
+
+/** Returns whether Consul's data names no node, and no service ID but that of the instance. */
+function isOwnConsulData(json: string, instanceId: string): boolean {
+  try {
+    const { id, node } = JSON.parse(json) as { readonly id?: unknown; readonly node?: unknown };
+    if (typeof id !== 'string' || node !== undefined) return false;
+    return instanceId === id || instanceId.startsWith(toCatalogId(id, ''));
+  } catch {
+    return false;
+  }
 }
 
 export function parseUpdateRequest(

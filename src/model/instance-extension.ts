@@ -8,7 +8,7 @@ import type { Revision } from './id-types.js';
 
 /**
  * The tag of an instance that `rollcall mirror` copied from another registry. Its value names the
- * mirror. Only such an instance can get its protocol data from a client.
+ * mirror. Only such an instance can get arbitrary protocol data from a client.
  */
 export const MIRRORED_FROM = 'mirrored-from';
 
@@ -78,4 +78,12 @@ export function isClientExtension({ definitions }: InstanceExtension): boolean {
 /** Returns the extension as a client holds it, with nothing but the health. */
 export function toClientExtension(health: InstanceHealth): InstanceExtension {
   return { health, definitions: NO_DEFINITIONS };
+}
+
+/**
+ * Builds the catalog ID from a Consul service ID, which is unique only per machine. It escapes the
+ * separator, and slashes because catalog IDs cannot contain them.
+ */
+export function toCatalogId(id: string, machine: string): string {
+  return `${id.replace(/[%/@]/g, encodeURIComponent)}@${machine}`;
 }

@@ -106,7 +106,7 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly drainOnSigterm?: boolean | undefined;
   /**
-   * The Consul or Eureka fields of the instance that `rollcall mirror` copies.
+   * The Consul or Eureka fields of an instance that a mirror or an agent registers.
    * @internal
    */
   readonly protocolData?: ProtocolData | undefined;

@@ -8,6 +8,8 @@ import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 
+export { toCatalogId } from '../../model/instance-extension.js';
+
 /** Like `v.record`, but keeps keys such as "constructor". */
 const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
   v.custom<Readonly<Record<string, Value>>>(
@@ -110,12 +112,4 @@ function tagName(tag: string): string {
  */
 export function fromConsulWeight(consulWeight: number): number {
   return consulWeight * FIELD_DEFAULTS.weight;
-}
-
-/**
- * Builds the catalog ID from a Consul service ID, which is unique only per machine. It escapes the
- * separator, and slashes because catalog IDs cannot contain them.
- */
-export function toCatalogId(id: string, machine: string): string {
-  return `${id.replace(/[%/@]/g, encodeURIComponent)}@${machine}`;
 }

@@ -42,6 +42,8 @@ function register(client: Client, id: string, options: RegisterOptions = {}) {
   return client.register('web', { address: '10.0.0.1', port: 80 }, { id, ...TIMING, ...options });
 }
 
+const toConsulData = (data: object | null) =>
+  ({ protocol: 'consul', json: JSON.stringify(data) }) as const;
 const list = async (client: Client) => (await client.instances('web')).instances;
 const listIds = async (client: Client) => (await list(client)).map(({ id }) => id);
 const getOwner = async (client: Client, id: string) =>
@@ -92,6 +94,20 @@ describe('a restart', () => {
     const { incarnation } = instance;
     expect(await list(observer)).toEqual([registration.instance]);
     expect(registration.instance).toMatchObject({ incarnation, weight: 5, checks, state: 'UP' });
+  });
+
+  test('adopts an instance with the same protocol data, and replaces one with other data', async () => {
+    const { start } = await setUp();
+    const restart = async (tags: string[]) => {
+      const client = start();
+      const protocolData = toConsulData({ id: 'a/1', tags });
+      const { instance } = await register(client, 'a%2F1@host', { protocolData });
+      await client.detach();
+      return instance;
+    };
+    const { incarnation, revision } = await restart(['v1']);
+    expect(await restart(['v1'])).toMatchObject({ incarnation, revision });
+    expect((await restart(['v2'])).incarnation).toBeGreaterThan(incarnation);
   });
 
   test('prunes only the instances that were not adopted or taken over', async () => {
@@ -221,12 +237,37 @@ describe('the stored session', () => {
   });
 });
 
+test('a client that may only register and read its service adopts and prunes', async () => {
+  const { cluster, store, observer } = await setUp();
+  const adminToken = await observer.admin.access.createToken('admin', { roles: ['admin'] });
+  const admin = cluster.connect({ token: adminToken });
+  const token = await admin.admin.access.createToken('web', { roles: ['service:web'] });
+  await admin.admin.access.setMode('enforce');
+  const first = cluster.connect({ token, sessionStore: store });
+  const { instance } = await register(first, 'a');
+  await register(first, 'b');
+  await first.detach();
+  const second = cluster.connect({ token, sessionStore: store });
+  await register(second, 'a');
+  await second.pruneResumed();
+  expect(await list(admin)).toEqual([instance]);
+});
+
 test('pruneResumed opens a session that stays open without registrations', async () => {
   const { start, observer } = await setUp();
   const client = start();
   await client.pruneResumed(TIMING);
   await (await register(client, 'a')).close();
   expect(await listSessions(observer)).toMatchObject([{ nodes: 0, graceMs: 0 }]);
+});
+
+test('a lost session without registrations is replaced', async () => {
+  const { start, observer } = await setUp();
+  await start().pruneResumed(TIMING);
+  const [lost] = await listSessions(observer);
+  await observer.admin.revokeSession(lost!.id);
+  const session = await until(async () => (await listSessions(observer))[0], 'a new session');
+  expect(session.id).toBeGreaterThan(lost!.id);
 });
 
 test('a client with a session store rejects other timeouts and periodic checks', async () => {
@@ -266,6 +307,15 @@ describe('a registration', () => {
       code: 'INVALID_ARGUMENT',
     });
   });
+
+  test.each([{ id: 'other' }, { id: 'a', node: { name: 'n' } }, {}, null])(
+    'is rejected with Consul data that is not its own: %j',
+    async (data) => {
+      const { observer } = await setUp();
+      const registering = register(observer, 'a@host', { protocolData: toConsulData(data) });
+      await expect(registering).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    },
+  );
 
   test('in maintenance mode is never UP while it registers', async () => {
     const { cluster, observer } = await setUp();

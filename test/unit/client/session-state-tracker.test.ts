@@ -20,6 +20,11 @@ describe('a session without a grace period', () => {
     expect(tracker.touchDueMs).toBeCloseTo(4_000 + 10_000 / 3);
   });
 
+  test('a resumable session has ten heartbeats per timeout, to leave time for a restart', () => {
+    const tracker = createAttachedTracker({ ...SESSION_OPTIONS, isResumable: true });
+    expect([tracker.touchDueMs, tracker.busyTouchDueMs]).toEqual([1_000, 1_000]);
+  });
+
   test('a session stays CONNECTED as long as its heartbeats are acknowledged', () => {
     const tracker = createAttachedTracker(SESSION_OPTIONS);
     for (let nowMs = 3_000; nowMs < 60_000; nowMs += 3_000) {
