@@ -183,7 +183,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   GetService: readOperation(
     'service',
     ({ service }) => validateServiceName(service) ?? { type: 'service', service },
-    ({ service }) => {
+    ({ service }, { service: name }, { readers }) => {
       const {
         settings,
         version,
@@ -192,7 +192,11 @@ export const CATALOG_OPERATIONS: OperationsOf<
         health: __,
         ...view
       } = service;
-      return { ...view, settings: toSettingsMessage(settings, { version, revision }) };
+      return {
+        ...view,
+        settings: toSettingsMessage(settings, { version, revision }),
+        drainWaitMs: readers.waitMs(name),
+      };
     },
   ),
   SetService: {

@@ -109,6 +109,8 @@ interface Impact {
   /** Number of healthy instances after the action. */
   readonly remaining: number;
   readonly subscribers: number;
+  /** How long it takes until all callers know that an instance is draining. */
+  readonly drainWaitMs: number;
 }
 
 /**
@@ -123,7 +125,7 @@ export async function computeImpact(
   // Query the services sequentially, because an action on a whole subtree may affect hundreds of
   // them.
   for (const service of services) {
-    const [{ instances }, { subscribers }] = await Promise.all([
+    const [{ instances }, { subscribers, drainWaitMs }] = await Promise.all([
       client.instances(service),
       client.admin.service(service),
     ]);
@@ -132,7 +134,13 @@ export async function computeImpact(
     );
     const healthyInstances = instances.filter(isHealthy);
     const remainingCount = healthyInstances.filter(({ id }) => !removedIds.has(id)).length;
-    impacts.push({ service, up: healthyInstances.length, remaining: remainingCount, subscribers });
+    impacts.push({
+      service,
+      up: healthyInstances.length,
+      remaining: remainingCount,
+      subscribers,
+      drainWaitMs,
+    });
   }
   return impacts;
 }

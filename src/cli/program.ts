@@ -39,6 +39,7 @@ const COMMAND_GROUPS: Readonly<
     members: async () => (await import('./commands/members.js')).addMembers,
     services: async () => (await import('./commands/services.js')).addServices,
     instances: async () => (await import('./commands/instances.js')).addInstances,
+    hosts: async () => (await import('./commands/hosts.js')).addHosts,
     calls: async () => (await import('./commands/calls.js')).addCalls,
     watch: async () => (await import('./commands/watch.js')).addWatch,
     why: async () => (await import('./commands/why.js')).addWhy,

@@ -214,6 +214,8 @@ export interface GetServiceResponse {
   /** Number of subscriptions and watches for this service on the responding member. */
   readonly subscribers: number;
   readonly revision: number;
+  /** Milliseconds until all callers, including those that poll, know that an instance is draining. */
+  readonly drainWaitMs: number;
 }
 
 export interface SetServiceRequest {
@@ -540,8 +542,9 @@ export interface RegisterRequest {
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
   /**
-   * For `rollcall mirror` only: the Consul or Eureka fields of the original instance. It requires
-   * the tag `mirrored-from`, and the `operate` permission on the service.
+   * The Consul or Eureka fields of the instance, as `rollcall mirror` and `rollcall agent` send them.
+   * It requires the tag `mirrored-from` and the `operate` permission on the service, except for
+   * Consul's data that has the instance's own ID and no node.
    */
   readonly protocolData: ProtocolData | undefined;
   /** Name of the oneof field that is set. */

@@ -5,12 +5,14 @@
  * not affected.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
-import { count, describeUntil } from '../../format/units.js';
+import { count, describeDuration, describeUntil } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
 import { validateName } from '../../model/path.js';
+import { listHostInstances } from '../agent-hosts.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
@@ -32,7 +34,7 @@ import {
   parseInstanceName,
   parseInstanceNames,
 } from '../option-parsers.js';
-import { printText } from '../output.js';
+import { note, printText } from '../output.js';
 
 type DeregisterOptions = Flags & { readonly suspects?: true; readonly for?: number | 'forever' };
 
@@ -169,12 +171,14 @@ function prepareBlock(client: Client, options: DeregisterOptions): InstanceOpera
   };
 }
 
-type DrainOptions = Flags & { readonly for?: number | 'forever'; readonly force?: true };
+type HostOptions = Flags & { readonly host?: string };
+type DrainOptions = HostOptions & { readonly for?: number | 'forever'; readonly force?: true };
 
 export function addDrain(program: Command): void {
   program
     .child('drain', 'mark instances as DRAINING: callers stop using them')
-    .argument('<service/id...>', 'the instances to drain', parseInstanceNames)
+    .argument('[service/id...]', 'the instances to drain', parseInstanceNames)
+    .option('--host <name>', "drain all instances of this host's agent, and wait for callers")
     .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
     .option(
       '--for <duration>',
@@ -183,36 +187,63 @@ export function addDrain(program: Command): void {
     )
     .option('--force', 'drain even if no instance remains UP')
     .dryRun()
-    .quickAction(async (client, names: readonly InstanceName[], options: DrainOptions) => {
-      checkReason(options);
-      await checkInstancesKnown(client, names);
-      const impacts = await computeImpact(client, names);
-      if (options.force !== true) checkInstancesRemain(impacts, 'drain');
-      const now = Date.now();
-      const until = getOverrideExpiry(options.for, now);
-      const { reason } = options;
-      await runInstanceAction({
-        names,
-        resultText: `drained ${describeUntil(until, now)}`,
-        dryRun: options.dryRun === true,
-        impacts,
-        perform: ({ service, id }) => client.admin.drain(service, id, { reason, until }),
-      });
-    })
+    .quickAction(runDrain)
     .examples([
       ['web/a --dry-run', 'preview the remaining instances and affected subscribers'],
       ['web/a --reason "new disk" --for 10m', 'expires after 10 minutes'],
       ['web/a web/b --reason "rack 4"', 'until `rollcall undrain web/a web/b`'],
+      ['--host node7 --reason "reboot"', 'until `rollcall undrain --host node7`'],
     ]);
+}
+
+async function runDrain(
+  client: Client,
+  namedInstances: readonly InstanceName[],
+  options: DrainOptions,
+): Promise<void> {
+  checkSelection(namedInstances, options);
+  checkReason(options);
+  const { host, reason } = options;
+  await checkInstancesKnown(client, namedInstances);
+  const names = host === undefined ? namedInstances : await listHostInstances(client, host);
+  if (names.length === 0) return printText(`${host} has no instances: nothing to drain`);
+  const impacts = await computeImpact(client, names);
+  if (options.force !== true) checkInstancesRemain(impacts, 'drain');
+  const now = Date.now();
+  const until = getOverrideExpiry(options.for, now);
+  const dryRun = options.dryRun === true;
+  await runInstanceAction({
+    names,
+    resultText: `drained ${describeUntil(until, now)}`,
+    dryRun,
+    impacts,
+    perform: ({ service, id }) => client.admin.drain(service, id, { reason, until }),
+  });
+  if (host === undefined || dryRun) return;
+  const waitMs = Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs));
+  note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
+  await sleep(waitMs);
+  printText(`${host} is drained: callers send it no new requests`);
+}
+
+/** Requires either instance names or `--host`. */
+function checkSelection(names: readonly InstanceName[], { host }: HostOptions): void {
+  if (names.length > 0 === (host === undefined)) return;
+  const message = host === undefined ? 'no instance was given' : '--host takes no instances';
+  throw new UsageError(message, 'specify either SERVICE/ID or --host NAME');
 }
 
 export function addUndrain(program: Command): void {
   program
     .child('undrain', 'undo `drain` or `deregister --for`')
-    .argument('<service/id...>', 'the instances to restore', parseInstanceNames)
+    .argument('[service/id...]', 'the instances to restore', parseInstanceNames)
+    .option('--host <name>', "undrain all drained instances of this host's agent")
     .option('--reason <text>', 'shown by `rollcall events audit`')
     .dryRun()
-    .quickAction(async (client, names: readonly InstanceName[], { reason, dryRun }: Flags) => {
+    .quickAction(async (client, namedInstances: readonly InstanceName[], options: HostOptions) => {
+      checkSelection(namedInstances, options);
+      const { host, reason, dryRun } = options;
+      const names = host === undefined ? namedInstances : await listDrainedInstances(client, host);
       const removedOverrides = new Map<InstanceName, OverrideView>();
       for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
       for (const name of names) {
@@ -228,7 +259,14 @@ export function addUndrain(program: Command): void {
     .examples([
       ['web/a', 'the instance returns to its self-reported state'],
       ['web/a web/b --reason "disk replaced"', '`rollcall events audit` shows the reason'],
+      ['--host node7', 'undo `rollcall drain --host node7`'],
     ]);
+}
+
+async function listDrainedInstances(client: Client, host: string): Promise<InstanceName[]> {
+  const drained = (await listHostInstances(client, host)).filter(({ overridden }) => overridden);
+  if (drained.length > 0) return drained;
+  throw new Failure(`no instance of ${host} is drained: nothing to undo`, 'see `rollcall hosts`');
 }
 
 async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {

@@ -22,7 +22,7 @@ import { instance } from '../../support/instance.js';
 import { departure, NOW } from './why/departures.js';
 
 describe('impact of an operator action', () => {
-  const impact = { service: 'web', up: 3, remaining: 2, subscribers: 14 };
+  const impact = { service: 'web', up: 3, remaining: 2, subscribers: 14, drainWaitMs: 250 };
 
   it('the impact summary shows how many instances remain UP and how many subscribers are affected', () => {
     expect(describeImpact(impact)).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 14 subscribers"`);
