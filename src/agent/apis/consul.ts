@@ -13,6 +13,7 @@ import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { createAgentRoutes } from './consul-agent-routes.js';
+import { withConsulData } from './consul-catalog.js';
 import { createClusterAccess } from './consul-cluster.js';
 import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
@@ -38,7 +39,7 @@ const MEMBER_ROUTES: readonly CompatRoute<unknown>[] = (
   verb,
   path,
   handle: () => {
-    const text = `${verb} ${path.replace('/*', '')} is not served by the agent: send it to the Consul port of a member (rollcall serve --consul)`;
+    const text = `${verb} ${path.replace('/*', '')} is not served by the agent: send it to the Consul port of a member that was started with --consul`;
     throw new RollcallError('UNIMPLEMENTED', text);
   },
 }));
@@ -66,7 +67,7 @@ function createBackend(
   return {
     ...createListenerDeps(context, listen),
     metrics: { request: () => {}, plaintext: () => {} },
-    deps: { time, catalogCache: catalog },
+    deps: { time, catalogCache: withConsulData(catalog, context.client) },
     hostCheck: createHostCheck(context),
     authenticate: async (authorization) => identities.identify(parseBearerToken(authorization)),
     // The catalog and the registry authorize each operation.

@@ -12,6 +12,8 @@ export class ServiceSubscription extends SharedView<ServiceState> {
   readonly service: string;
   readonly #client: AgentContext['client'];
   #discovery: Discovery | undefined;
+  /** If true, the return of the cluster counts as a change, so that blocking queries notice it. */
+  #hasServedStale = false;
 
   constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>, service: string) {
     super(time, `the service "${service}"`);
@@ -27,6 +29,12 @@ export class ServiceSubscription extends SharedView<ServiceState> {
     const state = this.#discovery?.state;
     if (state === 'LIVE' || state === 'CONFIRMED_EMPTY') return undefined;
     return Math.round(this.#discovery?.ageMs ?? 0);
+  }
+
+  override getState(): ServiceState {
+    const state = super.getState();
+    this.#hasServedStale ||= state.staleMs !== undefined;
+    return state;
   }
 
   protected subscribe(): void {
@@ -54,25 +62,35 @@ export class ServiceSubscription extends SharedView<ServiceState> {
     // A member that has just started has no instances either, so the first list may be empty only
     // if a quorum has confirmed it.
     const isKnown = instances.length > 0 || state === 'CONFIRMED_EMPTY' || this.state !== undefined;
-    if (state !== 'PENDING' && isKnown)
-      this.state = toNextState(this.state, instanceSet, discovery.settings ?? UNSET_SETTINGS);
+    const settings = discovery.settings ?? UNSET_SETTINGS;
+    if (state !== 'PENDING' && isKnown) {
+      const hasRecovered = this.#hasServedStale && state !== 'STALE';
+      if (hasRecovered) this.#hasServedStale = false;
+      if (hasRecovered || !isUnchanged(this.state, instanceSet, settings))
+        this.state = toNextState(this.state, instanceSet, settings);
+    }
     this.notify();
   }
 }
 
-/** Returns `previous` if nothing has changed, so that blocking queries keep waiting. */
+function isUnchanged(
+  previous: ServiceState | undefined,
+  { instances, clusterEpoch = '' }: InstanceSet,
+  settings: ServiceState['settings'],
+): boolean {
+  return (
+    previous?.clusterEpoch === clusterEpoch &&
+    isDeepStrictEqual(previous.settings, settings) &&
+    isDeepStrictEqual(previous.instances, instances)
+  );
+}
+
 function toNextState(
   previous: ServiceState | undefined,
   { instances, revision, clusterEpoch = '' }: InstanceSet,
   settings: ServiceState['settings'],
 ): ServiceState {
   const isSameEpoch = previous?.clusterEpoch === clusterEpoch;
-  if (
-    isSameEpoch &&
-    isDeepStrictEqual(previous.settings, settings) &&
-    isDeepStrictEqual(previous.instances, instances)
-  )
-    return previous;
   const after = previous?.lastChangeRevision ?? 0;
   // The list can change without a new revision, as when the one from before a restore expires.
   const isRepeated = isSameEpoch ? revision <= after : revision === after;

@@ -30,7 +30,8 @@ export class Grant implements PooledResource {
 
   retryIfDenied(): void {
     if (this.#watch !== undefined) return;
-    this.isPending = true;
+    // An invalid token rarely becomes valid, and the SDK delays its reconnections.
+    this.isPending = this.denial?.code !== 'UNAUTHENTICATED';
     this.#request();
   }
 
