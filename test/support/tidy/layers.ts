@@ -322,6 +322,18 @@ export const LAYERS: readonly Layer[] = [
     packages: ['undici', 'node:'],
   },
   {
+    folder: 'agent/catalog',
+    imports: [
+      'model',
+      'codec',
+      'catalog',
+      'api/cache/cache-entries.ts',
+      'client/discovery/disk-cache.ts',
+    ],
+    types: ['agent', 'api', 'client/index.ts'],
+    packages: ['prom-client', 'node:'],
+  },
+  {
     folder: 'agent/config',
     imports: [
       'model',
