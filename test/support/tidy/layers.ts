@@ -323,13 +323,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'agent/catalog',
-    imports: [
-      'model',
-      'codec',
-      'catalog',
-      'api/cache/cache-entries.ts',
-      'client/discovery/disk-cache.ts',
-    ],
+    imports: ['model', 'codec', 'catalog', 'api/cache/cache-entries.ts'],
     types: ['agent', 'api', 'client/index.ts'],
     packages: ['prom-client', 'node:'],
   },
