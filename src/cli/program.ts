@@ -29,6 +29,7 @@ const COMMAND_GROUPS: Readonly<
 > = {
   'Run:': {
     serve: async () => (await import('./commands/serve.js')).addServe,
+    agent: async () => (await import('./commands/agent.js')).addAgent,
     config: async () => (await import('./commands/serve.js')).addConfig,
     cert: async () => (await import('./commands/cert/command.js')).addCert,
     dev: async () => (await import('./commands/dev.js')).addDev,

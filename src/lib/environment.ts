@@ -84,6 +84,9 @@ export const LOG_EVENTS = {
     'A state file of the agent is damaged or belongs to another host, and is ignored.',
   'agent.state_write_failed':
     'The agent cannot store registrations, check states or session secrets.',
+  'agent.client': "One of the agent's clients of the cluster reported a problem.",
+  'agent.config_invalid': 'A service file of the agent is invalid, or its port cannot be opened.',
+  'agent.reload_failed': 'The agent refused a reload, and keeps its previous services.',
   'backup.failed': 'An automatic backup failed. It is retried soon.',
   'backup.prune_failed': 'An old backup could not be deleted.',
   'call.failed': 'A request failed with an internal error, which indicates a bug.',

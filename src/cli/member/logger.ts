@@ -1,6 +1,6 @@
 /**
- * Creates a member's logger. It writes to stderr: JSON lines by default, and plain text if stderr
- * is a terminal.
+ * Creates the logger of a member or an agent. It writes to stderr: JSON lines by default, and plain
+ * text if stderr is a terminal.
  */
 import { pino } from 'pino';
 import { BufferingLogger } from '../../model/log-buffer.js';
@@ -10,13 +10,13 @@ import { formatPlainLogLine } from './plain-log-format.js';
 
 export type MemberLogger = BufferingLogger;
 
-export function createLogger({
-  name,
-  logLevel,
-}: Pick<MemberOptions, 'name' | 'logLevel'>): MemberLogger {
+export function createLogger(
+  { name, logLevel }: Pick<MemberOptions, 'name' | 'logLevel'>,
+  role: 'member' | 'agent' = 'member',
+): MemberLogger {
   const pinoOptions = {
     level: logLevel,
-    base: { member: name },
+    base: { [role]: name },
     timestamp: pino.stdTimeFunctions.isoTime,
     // Escape invisible characters, because log lines contain client-supplied names and are read in
     // terminals.

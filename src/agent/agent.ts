@@ -1,0 +1,221 @@
+/**
+ * The agent: one process for each host that registers its services, and gives programs in any
+ * language discovery and load balancing over loopback. This file only assembles the parts.
+ */
+import { join } from 'node:path';
+import { Gauge, Registry as MetricsRegistry } from 'prom-client';
+import { findTls } from '../client/find-endpoints.js';
+import { type ClientOptions, connect } from '../client/index.js';
+import type { Logger } from '../lib/environment.js';
+import { systemTime } from '../lib/time/system-clock.js';
+import { RollcallError } from '../model/errors.js';
+import { AgentCatalog } from './catalog/agent-catalog.js';
+import { type ConfigError, loadConfig } from './config/load-config.js';
+import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
+import { FixedPorts } from './proxy/fixed-ports.js';
+import { type Registry, startRegistry } from './registry/registry.js';
+
+export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'http'] as const;
+export type AgentListenerName = (typeof AGENT_LISTENERS)[number];
+
+export interface AgentOptions {
+  readonly settings: AgentSettings;
+  readonly endpoints: string | readonly string[];
+  /** Credentials and TLS settings. Default: those of the environment, as in `connect`. */
+  readonly clientOptions?: ClientOptions;
+  /** The loopback port of each listener. 0 picks a free port, and an omitted one stays closed. */
+  readonly ports: Partial<Record<AgentListenerName, number>>;
+  readonly logger: Logger;
+}
+
+/** The time that requests in flight get to finish when the agent stops. */
+const CLOSE_TIMEOUT_MS = 5_000;
+
+export class Agent {
+  /** The bound address of each open listener. */
+  readonly addresses: Partial<Record<AgentListenerName, string>> = {};
+  readonly #context: AgentContext;
+  readonly #registry: Registry;
+  readonly #catalog: AgentCatalog;
+  readonly #fixedPorts: FixedPorts;
+  readonly #listeners: Listener[] = [];
+  readonly #configErrors: Gauge;
+  /** Reloads, leaves and the shutdown run one at a time. */
+  #lastOperation: Promise<unknown> = Promise.resolve();
+  #notReadyReason: string | undefined = 'the agent is starting';
+
+  private constructor(context: AgentContext, registry: Registry) {
+    this.#context = context;
+    this.#registry = registry;
+    this.#catalog = new AgentCatalog(context, registry.identities);
+    this.#fixedPorts = new FixedPorts(context);
+    this.#configErrors = new Gauge({
+      name: 'rollcall_agent_config_errors',
+      help: 'Errors in the service files at the last start or reload.',
+      registers: [context.metrics],
+    });
+  }
+
+  /**
+   * Starts the agent without waiting for the cluster. An invalid service file is logged and
+   * skipped, so that it cannot take the other services down with it. Rejects if a listener cannot be
+   * opened or the service directory cannot be read.
+   */
+  static async start(options: AgentOptions): Promise<Agent> {
+    const context = createContext(options);
+    const registry = await startRegistry(context).catch(async (error) => {
+      await context.client.close();
+      throw error;
+    });
+    const agent = new Agent(context, registry);
+    try {
+      await agent.#applyInitialConfig();
+      await agent.#listen(options.ports);
+    } catch (error) {
+      await agent.close();
+      throw error;
+    }
+    agent.#notReadyReason = undefined;
+    return agent;
+  }
+
+  /** Applies the service files. Rejects, and changes nothing, if any of them is invalid. */
+  reload(): Promise<void> {
+    return this.#serialize(async () => {
+      if (this.#notReadyReason !== undefined)
+        throw new RollcallError('CLOSED', `cannot reload: ${this.#notReadyReason}`);
+      const { services, fixedPorts, errors } = await this.#loadConfig();
+      if (errors.length > 0) throw toReloadError(errors);
+      await applyAll([
+        () => this.#fixedPorts.prepare(fixedPorts),
+        () => this.#registry.prepare(services),
+      ]);
+      const fields = { services: services.length, fixedPorts: fixedPorts.length };
+      this.#context.logger.info(fields, 'reloaded the service files');
+    });
+  }
+
+  /** Drains and deregisters all instances. The local APIs and the proxy go on serving. */
+  leave(): Promise<void> {
+    this.#notReadyReason = 'the agent has left the cluster';
+    return this.#serialize(() => this.#registry.leave());
+  }
+
+  /** Stops the agent. Its instances stay registered until their sessions time out. */
+  close(): Promise<void> {
+    this.#notReadyReason = 'the agent is stopping';
+    return this.#serialize(async () => {
+      const listeners = [...this.#listeners, this.#fixedPorts];
+      await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
+      await this.#registry.close();
+      await this.#catalog.close();
+      await this.#context.client.close();
+    });
+  }
+
+  #serialize(operation: () => Promise<void>): Promise<void> {
+    const result = this.#lastOperation.then(operation);
+    this.#lastOperation = result.catch(() => {});
+    return result;
+  }
+
+  async #loadConfig(): ReturnType<typeof loadConfig> {
+    const { settings, logger } = this.#context;
+    if (settings.servicesDir === undefined) return { services: [], fixedPorts: [], errors: [] };
+    const config = await loadConfig(settings.servicesDir, settings);
+    this.#configErrors.set(config.errors.length);
+    for (const { file, message } of config.errors)
+      logger.error({ event: 'agent.config_invalid', file }, `${file}: ${message}`);
+    return config;
+  }
+
+  async #applyInitialConfig(): Promise<void> {
+    const { services, fixedPorts } = await this.#loadConfig();
+    await applyAll([() => this.#registry.prepare(services)]);
+    // Add the ports one at a time, so that one that is in use does not close the others.
+    let openPorts: typeof fixedPorts = [];
+    for (const port of fixedPorts) {
+      try {
+        await applyAll([() => this.#fixedPorts.prepare([...openPorts, port])]);
+        openPorts = [...openPorts, port];
+      } catch (error) {
+        this.#configErrors.inc();
+        const fields = { event: 'agent.config_invalid', service: port.service } as const;
+        this.#context.logger.error(fields, (error as Error).message);
+      }
+    }
+  }
+
+  async #listen(ports: AgentOptions['ports']): Promise<void> {
+    const [context, catalog] = [this.#context, this.#catalog];
+    const { instances, identities } = this.#registry;
+    const getReadiness = () => this.#notReadyReason;
+    const starters: Record<AgentListenerName, (listen: string) => Promise<Listener>> = {
+      proxy: async (listen) => (await import('./proxy/proxy.js')).startProxy(context, { listen }),
+      consul: async (listen) => {
+        const { startConsulApi } = await import('./apis/consul.js');
+        return startConsulApi(context, { listen, catalog, instances, identities });
+      },
+      dns: async (listen) => (await import('./apis/dns.js')).startDns(context, { listen, catalog }),
+      http: async (listen) => {
+        const { startHttpApi } = await import('./apis/http.js');
+        return startHttpApi(context, { listen, catalog, identities, getReadiness });
+      },
+    };
+    for (const name of AGENT_LISTENERS) {
+      if (ports[name] === undefined) continue;
+      const listener = await starters[name](`127.0.0.1:${ports[name]}`).catch((cause: Error) => {
+        const text = `cannot open the ${name} port ${ports[name]}: ${cause.message}; set --${name}-port to another port, or to off`;
+        throw new Error(text, { cause });
+      });
+      this.#listeners.push(listener);
+      this.addresses[name] = listener.address;
+    }
+  }
+}
+
+function createContext({ settings, endpoints, clientOptions, logger }: AgentOptions): AgentContext {
+  const clientLogger = {
+    debug: (fields: object, message: string) => logger.debug(fields, message),
+    info: (fields: object, message: string) => logger.info(fields, message),
+    warn: (fields: object, message: string) =>
+      logger.warn({ event: 'agent.client', ...fields }, message),
+    error: (fields: object, message: string) =>
+      logger.error({ event: 'agent.client', ...fields }, message),
+  };
+  const defaults = { label: `agent ${settings.host}`, logger: clientLogger, ...clientOptions };
+  const tls = defaults.tls ?? findTls();
+  // A local client must not gain the permissions of the agent's certificate.
+  const tlsWithoutCertificate = tls && { ca: tls.ca, serverName: tls.serverName };
+  return {
+    settings,
+    time: systemTime,
+    logger,
+    metrics: new MetricsRegistry(),
+    client: connect(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
+    connect: (options) =>
+      connect(endpoints, {
+        ...defaults,
+        ...(options.token !== undefined && { tls: tlsWithoutCertificate }),
+        ...options,
+      }),
+  };
+}
+
+/** Prepares all changes, and commits them only if none was refused. */
+async function applyAll(preparations: readonly (() => Promise<PreparedChange>)[]): Promise<void> {
+  const changes: PreparedChange[] = [];
+  try {
+    for (const prepare of preparations) changes.push(await prepare());
+  } catch (error) {
+    for (const change of changes) await change.rollback();
+    throw error;
+  }
+  await Promise.all(changes.map((change) => change.commit()));
+}
+
+function toReloadError(errors: readonly ConfigError[]): RollcallError {
+  const lines = errors.map(({ file, message }) => `\n  ${file}: ${message}`);
+  const text = `the service files are invalid, so nothing was changed:${lines.join('')}`;
+  return new RollcallError('INVALID_ARGUMENT', text);
+}
