@@ -48,6 +48,7 @@ export const SLICES = {
   'e2e/examples': { debian: ['redis-server', 'iproute2', 'iputils-arping'] },
   'e2e/sdk': { debian: ['iproute2'] },
   'e2e/ui': { debian: ['nginx-light'] },
+  'compat/agent': { debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server'] },
   'compat/consul': { debian: ['golang-go'] },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: JAVA },

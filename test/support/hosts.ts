@@ -68,12 +68,17 @@ export class Hosts {
 
   /** Starts a Node.js program on a simulated machine. */
   run(name: string, ...args: readonly string[]): Program {
-    return new Program(this.#start(name, args));
+    return this.exec(name, process.execPath, ...args);
+  }
+
+  /** Starts any program on a simulated machine. */
+  exec(name: string, ...command: readonly string[]): Program {
+    return new Program(this.#start(name, command));
   }
 
   /** Runs a Node.js program on a simulated machine, and returns its exit code and output. */
   async runToCompletion(name: string, ...args: readonly string[]): Promise<ProcessResult> {
-    const child = this.#start(name, args);
+    const child = this.#start(name, [process.execPath, ...args]);
     const [out, err, [code]] = await Promise.all([
       text(child.stdout!),
       text(child.stderr!),
@@ -125,7 +130,7 @@ export class Hosts {
   }
 
   #start(name: string, args: readonly string[]): ChildProcess {
-    const command = ['netns', 'exec', this.getNamespaceName(name), process.execPath, ...args];
+    const command = ['netns', 'exec', this.getNamespaceName(name), ...args];
     const child = spawn('ip', command, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#children.push(child);
     const share = this.#cpuShareByHost.get(name);

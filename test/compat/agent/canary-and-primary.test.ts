@@ -1,0 +1,88 @@
+/** Tests a rollout with only Python callers, and a Redis failover behind a fixed port. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createConnection } from 'node:net';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { AgentProcess } from '../../support/agent-process.js';
+import { connect } from '../../support/client.js';
+import { TestCluster } from '../../support/cluster.js';
+import { recordMeasurement, until } from '../../support/drill.js';
+import { hasCommand } from '../../support/languages.js';
+import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { runTool } from '../../support/tools.js';
+
+const PROGRAMS = fileURLToPath(new URL('../../support/programs/plain', import.meta.url));
+
+function start(command: string, args: readonly (string | number)[], env = process.env) {
+  const child = spawn(command, args.map(String), { cwd: PROGRAMS, env, stdio: 'ignore' });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  return child;
+}
+
+async function setUp() {
+  const { endpoints } = await TestCluster.start({ members: 1 });
+  const client = connect(endpoints);
+  onTestFinished(() => client.close());
+  return { client, agent: new AgentProcess(endpoints) };
+}
+
+test('a failing canary with only Python callers is rolled back', async (context) => {
+  skipIfMissing(context, hasCommand('python3') ? undefined : 'python3');
+  const { client, agent } = await setUp();
+  const [oldPort = 0, newPort = 0] = await freePorts(2);
+  start('python3', ['server.py', oldPort]);
+  start('python3', ['server.py', newPort, 500]);
+  const checks = [{ url: '/health', interval: '200ms' }];
+  agent.writeFile('web.yaml', [
+    { service: 'web', port: oldPort, tags: { version: '7' }, checks },
+    { service: 'web', port: newPort, tags: { version: '8' }, checks },
+  ]);
+  await agent.start();
+  await client.discover('web').ready({ min: 2, timeoutMs: 30_000 });
+  expect((await agent.cli.run('split', 'web', 'version=8', '--weight', '0')).code).toBe(0);
+  const env = { PATH: process.env.PATH, http_proxy: `http://127.0.0.1:${agent.ports.proxy}` };
+  for (let i = 0; i < 3; i++) start('python3', ['caller.py', 'http://web.rollcall.internal/'], env);
+
+  const rollout = await agent.cli.run('rollout', 'start', 'web', 'version=8', '--steps', '25,100');
+  expect(rollout).toMatchObject({ code: 1, err: expect.stringContaining('it fails more often') });
+}, 150_000);
+
+test('a fixed port follows a promoted Redis replica, and closes connections to the old primary', async (context) => {
+  skipIfMissing(context, hasCommand('redis-server') ? undefined : 'redis-server');
+  const { agent } = await setUp();
+  const [first = 0, second = 0, listen = 0] = await freePorts(3);
+  const startRedis = (port: number, ...flags: (string | number)[]) => {
+    const files = ['--dir', temporaryDirectory(), '--repl-diskless-sync-delay', 0];
+    return start('redis-server', ['--port', port, '--bind', '127.0.0.1', ...files, ...flags]);
+  };
+  const redis = (port: number, ...args: string[]) =>
+    runTool('timeout', 2, 'redis-cli', '-p', port, ...args).then((out) => out.trim(), String);
+  const writeRoles = (roles: Record<number, string>) =>
+    agent.writeFile('db.yaml', [
+      ...Object.entries(roles).map(([port, role]) => ({ service: 'db', port, tags: { role } })),
+      { service: 'db', select: 'primary', listen },
+    ]);
+  const primary = startRedis(first);
+  startRedis(second, '--replicaof', '127.0.0.1', first);
+  writeRoles({ [first]: 'primary', [second]: 'replica' });
+  await agent.start();
+  await until(async () => (await redis(listen, 'set', 'a', '1')) === 'OK', 'a write succeeds');
+  await until(async () => (await redis(second, 'get', 'a')) === '1', 'the replica has the write');
+  const sockets = Array.from({ length: 5 }, () => createConnection(listen, '127.0.0.1'));
+  for (const socket of sockets) socket.on('error', () => {}).write('PING\r\n');
+  await Promise.all(sockets.map((socket) => once(socket, 'data')));
+
+  // A stopped process closes no connection itself.
+  primary.kill('SIGSTOP');
+  const startMs = performance.now();
+  await redis(second, 'replicaof', 'no', 'one');
+  writeRoles({ [first]: 'replica', [second]: 'primary' });
+  expect((await agent.control('reload')).code).toBe(0);
+  await until(async () => (await redis(listen, 'incr', 'b')) === '1', 'a write succeeds again');
+  recordMeasurement('Redis failover, ms', Math.round(performance.now() - startMs));
+  expect(await redis(listen, 'get', 'a')).toBe('1');
+  await until(() => sockets.every(({ destroyed }) => destroyed), 'the old connections are closed');
+});

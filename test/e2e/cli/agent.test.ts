@@ -1,0 +1,74 @@
+/** Tests the process of `rollcall agent`: startup, reload, restart and leave. */
+import { expect, onTestFinished, test } from 'vitest';
+import { AgentProcess } from '../../support/agent-process.js';
+import { connect } from '../../support/client.js';
+import { TestCluster } from '../../support/cluster.js';
+import { mentioning } from '../../support/errors.js';
+
+async function setUp() {
+  const cluster = await TestCluster.start({ members: 1 });
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const agent = new AgentProcess(cluster.endpoints);
+  agent.writeFile('web.yaml', { service: 'web', port: 8000 });
+  const listPorts = async () => (await client.instances('web')).instances.map(({ port }) => port);
+  return { cluster, client, agent, listPorts };
+}
+
+test('a broken file is skipped at startup, and makes a reload change nothing', async () => {
+  const { agent, listPorts } = await setUp();
+  agent.writeFile('broken.yaml', { service: 'db', prot: 5432 });
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  expect(agent.process.err).toEqual(mentioning('broken.yaml'));
+
+  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  expect(await agent.control('reload')).toMatchObject({ code: 1, err: mentioning('broken.yaml') });
+  expect(await listPorts()).toEqual([8000]);
+
+  agent.writeFile('broken.yaml', { service: 'db', port: 5432 });
+  agent.process.kill('SIGHUP');
+  await expect.poll(listPorts).toEqual([8001]);
+});
+
+test('a stopped agent leaves its instances registered, and leave deregisters them', async () => {
+  const { client, agent, listPorts } = await setUp();
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  const { instances } = await client.instances('web');
+  expect((await agent.stop('SIGTERM')).code).toBe(0);
+  expect(await agent.control('leave')).toMatchObject({ code: 1, err: mentioning('running') });
+
+  await agent.start();
+  expect((await client.instances('web')).instances).toEqual(instances);
+  expect((await agent.control('leave')).code).toBe(0);
+  expect(await listPorts()).toEqual([]);
+  expect((await fetch(`http://127.0.0.1:${agent.ports.http}/readyz`)).status).toBe(503);
+});
+
+test('a second agent is refused the data directory and the ports of the first', async () => {
+  const { agent } = await setUp();
+  await agent.start();
+  const sameDirectory = await agent.cli.run('agent', '--data-dir', agent.dataDir);
+  expect(sameDirectory).toMatchObject({ code: 1, err: mentioning(`${agent.process.pid}`) });
+  const flags = ['--data-dir', `${agent.dataDir}2`, '--proxy-port', `${agent.ports.proxy}`];
+  const samePort = await agent.cli.run('agent', ...flags);
+  expect(samePort).toMatchObject({ code: 1, err: mentioning('--proxy-port') });
+  expect((await agent.control('reload')).code).toBe(0);
+});
+
+test('an agent that starts while the cluster is down serves its cache', async () => {
+  const { cluster, agent, listPorts } = await setUp();
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  const lookUp = () => fetch(`http://127.0.0.1:${agent.ports.http}/api/v1/services/web`);
+  const expected = { instances: [{ port: 8000 }] };
+  expect(await (await lookUp()).json()).toMatchObject(expected);
+  await cluster.killAll();
+  await agent.stop('SIGTERM');
+
+  await agent.start();
+  const response = await lookUp();
+  expect(await response.json()).toMatchObject(expected);
+  expect(response.headers.has('age')).toBe(true);
+});
