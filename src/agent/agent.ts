@@ -130,7 +130,10 @@ export class Agent {
   }
 
   async #applyInitialConfig(): Promise<void> {
-    const { services, fixedPorts } = await this.#loadConfig();
+    const { services, fixedPorts, errors } = await this.#loadConfig();
+    // Starting without the directory would deregister every service of the host.
+    const directoryError = errors.find(({ file }) => file === this.#context.settings.servicesDir);
+    if (directoryError) throw new Error(`${directoryError.file}: ${directoryError.message}`);
     await applyAll([() => this.#registry.prepare(services)]);
     // Add the ports one at a time, so that one that is in use does not close the others.
     let openPorts: typeof fixedPorts = [];
