@@ -63,7 +63,12 @@ export function addAgent(program: Command): void {
       'rollcall-key',
     );
   for (const [name, port, purpose] of PORTS)
-    command.option(`--${name}-port <port>`, `port for ${purpose}; or auto, off`, parsePortFlag, port);
+    command.option(
+      `--${name}-port <port>`,
+      `port for ${purpose}; or auto, off`,
+      parsePortFlag,
+      port,
+    );
   const levels = ['debug', 'info', 'warn', 'error'];
   command
     .addOption(new Option('--log-level <level>', 'log level').choices(levels).default('info'))

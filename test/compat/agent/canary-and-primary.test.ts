@@ -1,8 +1,9 @@
 /** Tests a rollout with only Python callers, and a Redis failover behind a fixed port. */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { AgentProcess } from '../../support/agent-process.js';
 import { connect } from '../../support/client.js';
@@ -12,7 +13,6 @@ import { hasCommand } from '../../support/languages.js';
 import { freePorts } from '../../support/ports.js';
 import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
-import { runTool } from '../../support/tools.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/plain', import.meta.url));
 
@@ -20,6 +20,12 @@ function start(command: string, args: readonly (string | number)[], env = proces
   const child = spawn(command, args.map(String), { cwd: PROGRAMS, env, stdio: 'ignore' });
   onTestFinished(() => void child.kill('SIGKILL'));
   return child;
+}
+
+/** Runs a Redis command, and returns its output or its error. */
+function redis(port: number, ...args: string[]): Promise<string> {
+  const result = promisify(execFile)('redis-cli', ['-p', `${port}`, ...args], { timeout: 2_000 });
+  return result.then(({ stdout }) => stdout.trim(), String);
 }
 
 async function setUp() {
@@ -58,8 +64,6 @@ test('a fixed port follows a promoted Redis replica, and closes connections to t
     const files = ['--dir', temporaryDirectory(), '--repl-diskless-sync-delay', 0];
     return start('redis-server', ['--port', port, '--bind', '127.0.0.1', ...files, ...flags]);
   };
-  const redis = (port: number, ...args: string[]) =>
-    runTool('timeout', 2, 'redis-cli', '-p', port, ...args).then((out) => out.trim(), String);
   const writeRoles = (roles: Record<number, string>) =>
     agent.writeFile('db.yaml', [
       ...Object.entries(roles).map(([port, role]) => ({ service: 'db', port, tags: { role } })),

@@ -113,3 +113,16 @@ test('systemd-analyze verifies the unit and rates its security exposure as low',
   const { status, stdout } = spawnSync('systemd-analyze', securityArgs, { encoding: 'utf8' });
   expect(status, stdout).toBe(0);
 });
+
+test("systemd-analyze accepts the agent's units", (context) => {
+  const hasSystemdAnalyze = spawnSync('systemd-analyze', ['--version']).status === 0;
+  skipIfMissing(context, hasSystemdAnalyze ? undefined : 'needs systemd-analyze');
+  const directory = createTempDir();
+  const units = ['rollcall-agent.service', 'rollcall-agent-leave.service'].map((name) => {
+    const text = readFileSync(join(UNIT_FILE, '..', name), 'utf8');
+    writeFileSync(join(directory, name), text.replaceAll('=rollcall agent', `=${MAIN} agent`));
+    return join(directory, name);
+  });
+  const verified = spawnSync('systemd-analyze', ['verify', ...units], { encoding: 'utf8' });
+  expect(verified).toMatchObject({ status: 0, stderr: '' });
+});

@@ -40,7 +40,10 @@ test('a stopped agent leaves its instances registered, and leave deregisters the
   expect(await agent.control('leave')).toMatchObject({ code: 1, err: mentioning('running') });
 
   const flags = ['--data-dir', agent.dataDir, '--services', `${agent.servicesDir}-missing`];
-  expect(await agent.cli.run('agent', ...flags)).toMatchObject({ code: 1, err: mentioning('-missing') });
+  expect(await agent.cli.run('agent', ...flags)).toMatchObject({
+    code: 1,
+    err: mentioning('-missing'),
+  });
 
   await agent.start();
   expect((await client.instances('web')).instances).toEqual(instances);

@@ -322,6 +322,12 @@ export const LAYERS: readonly Layer[] = [
     packages: ['undici', 'node:'],
   },
   {
+    folder: 'agent',
+    imports: ['model', 'lib/time', 'client'],
+    types: ['api'],
+    packages: ['prom-client', 'node:'],
+  },
+  {
     folder: 'agent/catalog',
     imports: ['model', 'codec', 'catalog', 'api/cache/cache-entries.ts'],
     types: ['agent', 'api', 'client/index.ts'],
@@ -410,6 +416,11 @@ export const LAYERS: readonly Layer[] = [
       'server/diagnostics/process-limits.ts',
     ],
     packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
+  },
+  {
+    folder: 'cli/agent',
+    imports: ['model', 'rpc', 'lib/fs', 'lifecycle', 'storage/data-dir-lock.ts', 'agent', 'cli'],
+    packages: ['node:'],
   },
   {
     folder: 'cli/backup',

@@ -47,6 +47,7 @@ const DEMO = blockWith('console', '$ npm start');
 const REGISTER = blockWith('js', 'register(');
 const DISCOVER = blockWith('js', 'discover(');
 const WRAPPED = blockWith('console', 'rollcall register');
+const AGENT = blockWith('sh', 'rollcall agent');
 const INSTALL = blockWith('sh', 'npm install');
 
 let dir: string;
@@ -200,6 +201,19 @@ describe("commands and programs run in the demo's directory", () => {
       lines.find((line) => line.includes('join') && line.includes(String(port))),
     );
     expect(joined).toBeDefined();
+  });
+
+  test('the README agent example registers a Python server and calls it through the proxy', async () => {
+    const [port, proxyPort] = await freePorts(2);
+    const ports = `--proxy-port ${proxyPort} --consul-port auto --dns-port auto`;
+    const script = AGENT.replaceAll('npx --no rollcall', `"${process.execPath}" "${MAIN}"`)
+      .replace(' agent ', ` agent ${ports} `)
+      .replaceAll('8001', `${port}`)
+      .replace('8658', `${proxyPort}`);
+    const env = { ...environment, XDG_STATE_HOME: dir };
+    const shell = spawn('sh', ['-ec', script], { cwd: dir, env, detached: true });
+    onTestFinished(() => killProcessGroup(shell.pid!));
+    expect(await waitForOutput(shell, /Directory listing/)).toBeDefined();
   });
 
   test('the README server example registers itself and the caller example discovers it', async () => {
