@@ -419,3 +419,14 @@ export const READERS: readonly Reader[] = [
   template,
   sdk,
 ];
+
+/** The readers of the protocols that an agent also serves. */
+export const AGENT_API_READERS: readonly Reader[] = [
+  restList,
+  restPick,
+  serverSentEvents,
+  dnsA,
+  dnsSrv,
+  consulPassing,
+  prometheus,
+];

@@ -1,0 +1,334 @@
+/**
+ * Conformance matrix: in every routing scenario, every protocol must send traffic to the same
+ * instances in the same proportions. Each scenario uses its own service. CONTRIBUTING.md describes
+ * how to add a protocol to the matrix.
+ */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { encodeBackupFile } from '../../../src/backup/backup-file.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
+import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
+import { startMember } from '../../../src/server/main.js';
+import { connect } from '../client.js';
+import { FastForwardClock } from '../fast-forward-clock.js';
+import { freePorts } from '../ports.js';
+import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import type { Endpoint, Listeners, Reader, View } from './readers.js';
+import { type ManagedStep, SITUATIONS, type Situation } from './situations.js';
+
+const ADAPTERS = {
+  grpc: startGrpcServer,
+  http: startHttpServer,
+  consul: startConsulServer,
+  eureka: startEurekaServer,
+  dns: startDnsServer,
+  zookeeper: startZooKeeperServer,
+};
+const SHORT_TTL_MS = 4_000;
+const SAMPLES = 50;
+/**
+ * Allowed error in a traffic share, in percentage points. Some protocols round weights to 256
+ * steps.
+ */
+const ROUNDING_TOLERANCE = 0.5;
+const POLL_OPTIONS = { interval: 5, timeout: WAIT_TIMEOUT_MS };
+
+interface MatrixOptions {
+  /** The columns. */
+  readonly readers: readonly Reader[];
+  /** The first two bytes of the instances' addresses, such as `10.0`. */
+  readonly network: string;
+  readonly getPort: () => number;
+  /** Starts a process between a member and the readers, which then use its listeners instead. */
+  readonly startIntermediary?: (
+    member: Listeners,
+  ) => Promise<{ at: Listeners; close(): Promise<void> }>;
+  /** Defines further tests for a row. */
+  readonly describeRow?: (situation: Situation, getListeners: () => Listeners) => void;
+}
+
+export const serviceNameFor = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
+/** Returns the instance's unique address, which identifies it in every protocol. */
+const instanceAddress = (situation: Situation, id: string): string =>
+  `${options.network}.${SITUATIONS.indexOf(situation)}.${id.charCodeAt(0)}`;
+export const idFromAddress = (address: string): string =>
+  String.fromCharCode(Number(address.split('.')[3]));
+
+const cleanups: (() => unknown)[] = [];
+let directory: string;
+let options: MatrixOptions;
+
+async function cleanUp(): Promise<void> {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  earlyViews.clear();
+}
+
+/**
+ * Starts a cluster whose members share one fake clock. The `at` property of the result holds the
+ * listener addresses of the first member.
+ */
+async function startCluster(name: string, size = 1) {
+  const time = new FastForwardClock();
+  const initialMembers = (await freePorts(size)).map((port, i) => ({
+    name: `${name}${i}`,
+    peerAddress: `127.0.0.1:${port}`,
+  }));
+  const members = await Promise.all(
+    initialMembers.map(({ name, peerAddress }) =>
+      startMember({
+        name,
+        dataDir: join(directory, name),
+        initialMembers,
+        peerListen: peerAddress,
+        clientAddress: '127.0.0.1:2',
+        httpAddress: '127.0.0.1:3',
+        logger: NOOP_LOGGER,
+        time,
+        protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+      }),
+    ),
+  );
+  cleanups.push(() => time.advanceUntil(Promise.all(members.map((member) => member.close()))));
+  const { service, protocolServers } = members[0]!;
+  while (!service.status().hasQuorum) await time.advance(20);
+  const addresses = Object.keys(ADAPTERS).map((protocol, i) => [
+    protocol,
+    protocolServers[i]!.address,
+  ]);
+  return { time, members, service, at: Object.fromEntries(addresses) as Listeners };
+}
+
+async function register(listeners: Listeners, situation: Situation, id: string, fields = {}) {
+  const tags = { version: id >= 'x' ? 'new' : 'old' };
+  const instance = {
+    address: instanceAddress(situation, id),
+    port: options.getPort(),
+    tags,
+    ttlMs: 600_000,
+    ...fields,
+  };
+  const url = `http://${listeners.http}/api/v1/services/${serviceNameFor(situation)}/instances/${id}`;
+  const response = await fetch(url, { method: 'PUT', body: JSON.stringify(instance) });
+  expect(response.status, await response.text()).toBe(200);
+}
+
+const consulIdFor = (situation: Situation, id: string) => `${serviceNameFor(situation)}-${id}`;
+
+async function putToConsul({ consul }: Listeners, path: string, body?: object): Promise<void> {
+  const request = { method: 'PUT', body: body === undefined ? null : JSON.stringify(body) };
+  const response = await fetch(`http://${consul}/v1/agent/${path}`, request);
+  expect(response.status, await response.text()).toBe(200);
+}
+
+function registerManaged(listeners: Listeners, situation: Situation, id: string): Promise<void> {
+  return putToConsul(listeners, 'service/register', {
+    Name: serviceNameFor(situation),
+    ID: consulIdFor(situation, id),
+    Address: instanceAddress(situation, id),
+    Port: options.getPort(),
+    Check: { TTL: '10m', Status: 'passing' },
+  });
+}
+
+const MANAGED_STEP_PATHS: Readonly<Record<ManagedStep, (consulId: string) => string>> = {
+  beginMaintenance: (consulId) => `service/maintenance/${consulId}?enable=true`,
+  endMaintenance: (consulId) => `service/maintenance/${consulId}?enable=false`,
+  failCheck: (consulId) => `check/fail/service:${consulId}`,
+};
+
+async function registerAll(listeners: Listeners, situations: readonly Situation[]): Promise<void> {
+  await Promise.all(
+    situations.flatMap((row) =>
+      row.instances.map((id) =>
+        (row.managed?.[id] ? registerManaged : register)(listeners, row, id),
+      ),
+    ),
+  );
+}
+
+/** Applies the changes that turn healthy instances into the state that each situation describes. */
+async function applySituations(
+  listeners: Listeners,
+  situations: readonly Situation[],
+): Promise<void> {
+  await using client = connect(listeners.grpc);
+  const apply = async (situation: Situation): Promise<void> => {
+    const { split, minimumHealthy = 0, suspectTimeoutMs, updates = {} } = situation;
+    const service = serviceNameFor(situation);
+    const fields =
+      split === undefined
+        ? {}
+        : toSplitFields({ tag: 'version', value: 'new', weight: split, seed: 's' });
+    if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT_FIELD] = String(suspectTimeoutMs);
+    await client.admin.setService(service, { minimumHealthy, fields });
+    for (const [id, update] of Object.entries(updates))
+      await register(listeners, situation, id, update);
+    for (const [id, steps] of Object.entries(situation.managed ?? {}))
+      for (const step of steps)
+        await putToConsul(listeners, MANAGED_STEP_PATHS[step](consulIdFor(situation, id)));
+    for (const id of situation.drained ?? []) await client.admin.drain(service, id);
+    for (const id of situation.deregistered ?? []) await client.deregister(service, id);
+    for (const id of situation.timedOut ?? [])
+      await register(listeners, situation, id, { ...updates[id], ttlMs: SHORT_TTL_MS });
+  };
+  await Promise.all(situations.map(apply));
+}
+
+/**
+ * Streaming subscriptions that were opened before their scenario's changes were applied, keyed by
+ * reader and scenario name.
+ */
+const earlyViews = new Map<string, View>();
+
+/** Opens the streaming readers' views. Returns the listeners that all readers use. */
+async function openStreams(
+  member: Listeners,
+  situations: readonly Situation[],
+): Promise<Listeners> {
+  const intermediary = await options.startIntermediary?.(member);
+  cleanups.push(() => intermediary?.close());
+  const listeners = intermediary?.at ?? member;
+  const open = async (reader: Reader, situation: Situation): Promise<void> => {
+    const view = await reader.open(listeners, serviceNameFor(situation));
+    cleanups.push(() => view.close?.());
+    earlyViews.set(`${reader.name} ${situation.name}`, view);
+    await vi.waitFor(async () => expect(await view.read(1)).not.toEqual([]), POLL_OPTIONS);
+  };
+  for (const reader of options.readers.filter(({ isStream }) => isStream))
+    await Promise.all(situations.map((situation) => open(reader, situation)));
+  return listeners;
+}
+
+type ClusterSetup = (
+  situations: readonly Situation[],
+) => Promise<{ at: Listeners; time: FastForwardClock }>;
+
+const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', ClusterSetup>> =
+  {
+    async normal(situations) {
+      const { at, time } = await startCluster('normal');
+      await registerAll(at, situations);
+      const readAt = await openStreams(at, situations);
+      await applySituations(at, situations);
+      // Wait for two TTLs, because an instance that timed out may stay listed as a suspect for one
+      // more.
+      await time.advance(2 * SHORT_TTL_MS + 1_000);
+      return { at: readAt, time };
+    },
+    async leaderless(situations) {
+      const { at, time, members, service } = await startCluster('leaderless', 2);
+      await registerAll(at, situations);
+      const readAt = await openStreams(at, situations);
+      await applySituations(at, situations);
+      await time.advance(1_000);
+      for (const view of earlyViews.values()) await view.read(1);
+      await time.advanceUntil(members[1]!.close());
+      while (service.status().hasQuorum) await time.advance(100);
+      await time.advance(5_000);
+      return { at: readAt, time };
+    },
+    async restored(situations) {
+      const original = await startCluster('original');
+      await registerAll(original.at, situations);
+      const file = join(directory, 'backup');
+      await original.time.advanceUntil(
+        writeFile(file, encodeBackupFile(original.service.backup())),
+      );
+      const [name, clock] = ['restored0', original.time];
+      await restoreBackup({ file, out: join(directory, name), name, actor: 'test', clock });
+      const { at, time } = await startCluster('restored');
+      const readAt = await openStreams(at, situations);
+      await applySituations(at, situations);
+      await time.advance(1_000);
+      return { at: readAt, time };
+    },
+  };
+
+/**
+ * Returns the scenario's expected traffic shares and suspect (timed-out but listed) instances,
+ * reduced to what the reader's protocol can express.
+ */
+function expectedRouting(situation: Situation, reader: Reader) {
+  const shares = (reader.excludesWarnings && situation.withoutWarnings) || situation.shares;
+  const { suspects = [], unweighted = Object.keys(shares) } = situation;
+  const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
+  const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;
+  const servedIds = reader.suspects === 'hidden' ? withoutSuspects : ids;
+  const expectedShare = (id: string) =>
+    reader.weights === 'none' ? 100 / servedIds.length : shares[id]!;
+  return {
+    shares: Object.fromEntries(servedIds.map((id) => [id, expectedShare(id)])),
+    suspects: reader.suspects === 'marked' ? suspects : [],
+  };
+}
+
+async function expectRouting(view: View, situation: Situation, reader: Reader): Promise<void> {
+  const expected = expectedRouting(situation, reader);
+  const summarize = (endpoints: readonly Endpoint[]) => {
+    const total = endpoints.reduce((sum, { weight = 1 }) => sum + weight, 0);
+    // For protocols whose shares are estimated from random picks, allow two standard deviations.
+    // The caller retries with a new sample on a mismatch.
+    const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING_TOLERANCE;
+    const shares: Record<string, number> = {};
+    for (const { address, weight = 1 } of endpoints)
+      shares[idFromAddress(address)] =
+        (shares[idFromAddress(address)] ?? 0) + (100 * weight) / total;
+    for (const [id, share] of Object.entries(expected.shares))
+      if (Math.abs(shares[id]! - share) <= tolerance) shares[id] = share;
+    const suspects = endpoints
+      .filter(({ suspect }) => suspect)
+      .map(({ address }) => idFromAddress(address));
+    return { shares, suspects: [...new Set(suspects)].sort() };
+  };
+  await vi.waitFor(
+    async () => expect(summarize(await view.read(SAMPLES))).toEqual(expected),
+    POLL_OPTIONS,
+  );
+}
+
+/** Defines a test for each row and column. A test file can contain only one matrix. */
+export function describeMatrix(matrixOptions: MatrixOptions): void {
+  options = matrixOptions;
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  });
+  afterAll(() => rm(directory, { recursive: true }));
+  describe.each(Object.entries(CLUSTER_SETUPS))('%s cluster', describeCluster);
+}
+
+function describeCluster(kind: string, setUpCluster: ClusterSetup): void {
+  const situations = SITUATIONS.filter(({ cluster = 'normal' }) => cluster === kind);
+  let at: Listeners;
+  let time: FastForwardClock;
+  beforeAll(async () => {
+    ({ at, time } = await setUpCluster(situations));
+  });
+  afterAll(cleanUp);
+
+  describe.each(situations.map((row) => [row.name, row] as const))('%s', (_, situation) => {
+    for (const reader of options.readers) {
+      test(reader.name, async ({ onTestFinished }) => {
+        const viewPromise = reader.open(at, serviceNameFor(situation));
+        if (reader.needsLeader && kind === 'leaderless')
+          return expect(time.advanceUntil(Promise.resolve(viewPromise))).rejects.toThrow();
+        const view = await viewPromise;
+        onTestFinished(async () => void (await view.close?.()));
+        await expectRouting(view, situation, reader);
+      });
+      if (reader.isStream)
+        test(`${reader.name}, opened before the change, converges on the expected traffic shares`, () =>
+          expectRouting(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
+    }
+    options.describeRow?.(situation, () => at);
+  });
+}
