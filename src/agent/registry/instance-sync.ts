@@ -33,7 +33,7 @@ export interface InstanceSyncDeps {
   readonly sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
   /** Returns the error if the cluster rejects the client's token. */
   findAuthError(): Promise<RollcallError | undefined>;
-  /** Called with each failure. The operation is retried until `stop` is called. */
+  /** Called with each failure that `flush` does not return. It is retried until `stop`. */
   onError(error: RollcallError): void;
   /** Called when another client has deregistered or replaced the instance, which is final. */
   onEnded(reason: RollcallError): void;
@@ -133,7 +133,7 @@ export class InstanceSync {
       for (const resolve of waiters) resolve(error);
       if (error === undefined || this.#isStopped) continue;
       this.#confirmed = undefined;
-      this.#deps.onError(error);
+      if (waiters.length === 0) this.#deps.onError(error);
       const delayMs = equalJitterDelayMs(RETRY_BACKOFF, failures++, systemRandom);
       await sleep(this.#deps.time, delayMs, this.#backoffController.signal);
     }
@@ -216,6 +216,7 @@ export class InstanceSync {
     const { signal } = this.#stopController;
     let isPolling = false;
     for await (const state of registration.states()) {
+      if (state === 'REGISTERED' && isPolling) this.#backoffController?.abort();
       if (state === 'REGISTERED' || isPolling) continue;
       isPolling = true;
       void this.#pollAuthError(registration).then(() => (isPolling = false));

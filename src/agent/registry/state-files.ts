@@ -26,6 +26,8 @@ export class StateFiles<Value> {
   readonly #onWriteError: () => void;
   /** The write in progress and the one that follows it, by key. */
   readonly #writes = new Map<string, { last: Promise<void>; next?: { value?: Value } }>();
+  /** The values that are in effect but could not be stored, by key. */
+  readonly #unstored = new Map<string, Value | undefined>();
   #isFailing = false;
 
   constructor(
@@ -73,6 +75,7 @@ export class StateFiles<Value> {
       await this.#writeFile(key, next.value).finally(() => {
         if (entry.next === undefined) this.#writes.delete(key);
       });
+      this.#unstored.delete(key);
     };
     entry.last = entry.last.then(writeNext, writeNext);
     this.#writes.set(key, entry);
@@ -81,10 +84,13 @@ export class StateFiles<Value> {
 
   /** Like `write`, for a change that takes effect even if it cannot be stored. It is logged. */
   tryWrite(key: string, value: Value | undefined): Promise<void> {
-    return this.write(key, value).catch(() => {});
+    return this.write(key, value).catch(() => void this.#unstored.set(key, value));
   }
 
+  /** Repeats the writes of `tryWrite` that failed, and waits for all writes. */
   async flush(): Promise<void> {
+    for (const [key, value] of this.#unstored)
+      if (!this.#writes.has(key)) void this.tryWrite(key, value);
     await Promise.allSettled([...this.#writes.values()].map(({ last }) => last));
   }
 

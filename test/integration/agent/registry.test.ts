@@ -1,6 +1,6 @@
 /** Tests the agent's registry against an in-process cluster without access control. */
 import { once } from 'node:events';
-import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -182,6 +182,7 @@ describe('local registrations', () => {
     );
     expect(await agent.list()).toEqual([]);
     expect(await listStateFiles('instances')).toEqual([]);
+    expect(agent.logs).toEqual([]);
   });
 
   test('changes made while the cluster is down reach it when it returns', async () => {
@@ -398,5 +399,9 @@ describe('state files', () => {
     expect(await agent.list()).toEqual(['web:UP']);
     expect(getEvents()).toEqual(['agent.state_write_failed']);
     expect(await agent.metrics.metrics()).toContain('state_write_errors_total 2');
+    await mkdir(join(agent.dataDir, 'registry', 'instances'));
+    await agent.registry.close();
+    await agent.start([fileService('web', [ttlCheck('beat')])]);
+    expect(await agent.list()).toEqual(['web:UP']);
   });
 });
