@@ -16,8 +16,8 @@ import type { ProtocolData } from '../../model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
 
 export const RETRY_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };
-/** The interval at which an interrupted registration is checked for a revoked token. */
-const AUTH_POLL_MS = 1_000;
+/** The interval at which an interrupted client or registration is checked for a revocation. */
+export const AUTH_POLL_MS = 1_000;
 
 /** What the cluster should hold. */
 export interface DesiredInstance {
@@ -31,8 +31,6 @@ export interface InstanceSyncDeps {
   readonly time: Time;
   readonly client: Client;
   readonly sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
-  /** Returns the error if the cluster rejects the client's token. */
-  findAuthError(): Promise<RollcallError | undefined>;
   /** Called with each failure that `flush` does not return. It is retried until `stop`. */
   onError(error: RollcallError): void;
   /** Called when another client has deregistered or replaced the instance, which is final. */
@@ -49,6 +47,8 @@ export function toRollcallError(cause: unknown): RollcallError {
   return isRollcallError(cause) ? cause : new RollcallError('INTERNAL', String(cause), { cause });
 }
 
+type Waiter = (error: RollcallError | undefined) => void;
+
 export class InstanceSync {
   readonly #deps: InstanceSyncDeps;
   readonly #stopController = new AbortController();
@@ -62,7 +62,8 @@ export class InstanceSync {
   #sentCheckIds = new Set<string>();
   #error: RollcallError | undefined;
   /** The callers that wait for the next attempt, which will carry the latest change. */
-  readonly #waiters: ((error: RollcallError | undefined) => void)[] = [];
+  readonly #waiters: Waiter[] = [];
+  #attempt: { readonly desired: DesiredInstance; readonly waiters: Waiter[] } | undefined;
   #backoffController: AbortController | undefined;
   #loop: Promise<void> | undefined;
 
@@ -96,8 +97,16 @@ export class InstanceSync {
   /** Waits for an attempt to write the latest change, and returns its error. */
   flush(): Promise<RollcallError | undefined> {
     if (this.#loop === undefined) return Promise.resolve(undefined);
+    const attempt = this.#attempt;
+    if (attempt?.desired === this.#desired)
+      return new Promise((resolve) => attempt.waiters.push(resolve));
     this.#wake();
     return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  /** Handles an error that concerns the whole session. */
+  reportError(error: RollcallError): void {
+    if (!this.#isStopped && this.#registration !== undefined) this.#deps.onError(error);
   }
 
   /** Stops writing. The instance stays registered. */
@@ -127,8 +136,10 @@ export class InstanceSync {
     let failures = 0;
     while (!this.#isStopped && this.#confirmed !== this.#desired) {
       const waiters = this.#waiters.splice(0);
+      this.#attempt = { desired: this.#desired, waiters };
       this.#backoffController = new AbortController();
       const error = await this.#write(this.#desired).then(() => undefined, toRollcallError);
+      this.#attempt = undefined;
       this.#error = error;
       for (const resolve of waiters) resolve(error);
       if (error === undefined || this.#isStopped) continue;
@@ -231,14 +242,11 @@ export class InstanceSync {
     this.#wake();
   }
 
-  /** The SDK retries with a revoked token forever, since its owner may supply another. */
+  /** The SDK retries forever after a grant was revoked, and has no event for it. */
   async #pollAuthError(registration: Registration): Promise<void> {
     const { signal } = this.#stopController;
-    const isInterrupted = () =>
-      !signal.aborted && ['SUSPENDED', 'REGISTERING'].includes(registration.state);
-    while (isInterrupted()) {
-      const error = registration.error ?? (await this.#deps.findAuthError());
-      if (error !== undefined && isInterrupted()) this.#deps.onError(error);
+    while (!signal.aborted && ['SUSPENDED', 'REGISTERING'].includes(registration.state)) {
+      if (registration.error !== undefined) this.#deps.onError(registration.error);
       await sleep(this.#deps.time, AUTH_POLL_MS, signal);
     }
   }

@@ -3,10 +3,11 @@ import type { Client, StoredSession } from '../../client/index.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { isRollcallError, type RollcallError } from '../../model/errors.js';
+import { isRollcallError } from '../../model/errors.js';
 import { formatAgentLabel } from '../../model/session.js';
 import type { AgentContext } from '../context.js';
 import {
+  AUTH_POLL_MS,
   type DesiredInstance,
   InstanceSync,
   type InstanceSyncDeps,
@@ -33,7 +34,6 @@ export class IdentitySession {
   readonly #closeController = new AbortController();
   /** True while the session may have instances of an earlier run that no longer exist. */
   #needsPruning: boolean;
-  #authCheck: Promise<RollcallError | undefined> | undefined;
   #isStoreReleased = false;
 
   constructor(
@@ -54,6 +54,7 @@ export class IdentitySession {
     };
     const sessionStore = { load: () => current, save };
     this.#client = context.connect({ token, sessionStore, label: formatAgentLabel(host) });
+    if (token !== undefined) void this.#detectRevocation();
   }
 
   /** The agent's own session is always open, so that `rollcall hosts` lists the agent. */
@@ -71,7 +72,6 @@ export class IdentitySession {
       time: this.#context.time,
       client: this.#client,
       sessionOptions: this.#sessionOptions,
-      findAuthError: () => this.#findAuthError(),
     };
     const sync = new InstanceSync(deps, desired, predecessor);
     this.#syncs.add(sync);
@@ -128,16 +128,22 @@ export class IdentitySession {
     }
   }
 
-  #findAuthError(): Promise<RollcallError | undefined> {
-    if (this.#token === undefined) return Promise.resolve(undefined);
-    this.#authCheck ??= this.#client
-      .ready()
-      .then(
-        () => undefined,
-        (error) => (isRollcallError(error, 'UNAUTHENTICATED') ? error : undefined),
-      )
-      .finally(() => (this.#authCheck = undefined));
-    return this.#authCheck;
+  /**
+   * A member closes the connections of a revoked token. A registration would notice that only after
+   * the session timeout.
+   */
+  async #detectRevocation(): Promise<void> {
+    const { signal } = this.#closeController;
+    for await (const state of this.#client.states()) {
+      for (let isDegraded = state === 'DEGRADED'; isDegraded && !signal.aborted; ) {
+        await this.#client.ready().catch((error) => {
+          if (!isRollcallError(error, 'UNAUTHENTICATED')) return;
+          for (const sync of this.#syncs) sync.reportError(error);
+        });
+        isDegraded = this.#client.state === 'DEGRADED';
+        if (isDegraded) await sleep(this.#context.time, AUTH_POLL_MS, signal);
+      }
+    }
   }
 }
 

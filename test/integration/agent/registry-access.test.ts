@@ -68,6 +68,17 @@ test("a token's registration survives a restart, and ends when the token is revo
   await poll(() => listSessionFiles(agent)).toHaveLength(1);
 });
 
+test("a token's registration ends when its role loses the grant", async () => {
+  const { access } = admin.admin;
+  await access.setRole('news', ['read *', 'register news']);
+  const agent = await startAgent();
+  const token = await access.createToken('news', { roles: ['news'] });
+  await agent.instances.register(apiService('news'), agent.caller(token));
+  await access.setRole('news', ['read *'], { allowDeregistrations: true });
+  await poll(() => agent.list()).toEqual([]);
+  expect(agent.logs).toMatchObject([{ reason: 'denied' }]);
+});
+
 test("a token cannot change another's instance, or the definition of a file's", async () => {
   const [owner, other] = [await createToken('mail'), agentToken];
   const agent = await startAgent([

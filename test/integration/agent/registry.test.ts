@@ -339,6 +339,7 @@ describe('restart', () => {
     await agent.instances.register(apiService('web'), agent.caller());
     const events = client.watchInstances('web')[Symbol.asyncIterator]();
     await events.next();
+    expect((await events.next()).value).toMatchObject({ type: 'live' });
     const left = agent.registry.leave();
     await expect(agent.instances.register(apiService('late'), agent.caller())).rejects.toEqual(
       errorWith('UNAVAILABLE'),
