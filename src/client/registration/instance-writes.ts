@@ -11,7 +11,7 @@ import { isRollcallError } from '../../model/errors.js';
 import { getMaintenanceReason } from '../../model/extension-changes.js';
 import type { CheckReport } from '../../model/health-check.js';
 import { asRevision } from '../../model/id-types.js';
-import type { Instance, InstanceSpec } from '../../model/instance.js';
+import { type Instance, type InstanceSpec, isHealthy } from '../../model/instance.js';
 import { type ProtocolData, toClientExtension } from '../../model/instance-extension.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Connection } from '../core/connection.js';
@@ -117,7 +117,7 @@ function planChanges(node: TreeNode, desired: DesiredInstance): OperationPlan<un
     add(maintenance !== undefined, planSetMaintenance(instance, maintenance));
   const decode = (data: Uint8Array) => decodeSpec(service, id, data);
   if (!isDeepStrictEqual(decode(node.data), decode(encodeInstance(spec))))
-    add(spec.state !== 'UP', planUpdate(spec, incarnation));
+    add(!isHealthy(spec), planUpdate(spec, incarnation));
   const obsolete = current.filter((old) => !checks.some((check) => check.id === old.id));
   // Obsolete checks count toward the limit, so all that do not keep the instance DOWN go first.
   for (const old of obsolete) add(old.status !== 'critical', planRemoveCheck(instance, old.id));
