@@ -18,6 +18,7 @@ import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import type { ManagedFilter } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { getConsulServiceData } from '../../protocols/consul/metadata.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import {
@@ -67,6 +68,7 @@ export class ApiInstances implements LocalInstances {
       if (previous === undefined) this.#requireCapacity(token);
       else requireApiOwner(previous, token);
       const record = this.#toRecord(registration, previous, token);
+      this.#rejectIdsOfFiles(record, registration.checks);
       const entry = await this.#put(record);
       for (const { id } of registration.checks) entry.checks.restartTtl(id);
       const isClusterDown = this.#context.client.state === 'DEGRADED';
@@ -98,6 +100,7 @@ export class ApiInstances implements LocalInstances {
 
   putCheck(target: InstanceRef, check: CheckSpec, caller: HostCaller): Promise<void> {
     return this.#change(target, caller, requireApiOwner, async ({ record, checks }) => {
+      this.#rejectIdsOfFiles(record, [check]);
       await this.#put({ ...record, extension: withCheck(record.extension, check, this.#stamp) });
       checks.restartTtl(check.id);
     });
@@ -220,6 +223,20 @@ export class ApiInstances implements LocalInstances {
     const validationError = validateRecord(record, this.#context.settings.host);
     if (validationError !== undefined) throw toValidationError(validationError);
     return this.#table.put(record);
+  }
+
+  /** Consul's API takes a service ID or check ID from its holder, which a file's service refuses. */
+  #rejectIdsOfFiles(record: InstanceRecord, checks: readonly CheckSpec[]): void {
+    const serviceId = getConsulServiceData(record)?.id;
+    if (serviceId === undefined) return;
+    for (const { record: other } of this.#table.entries) {
+      if (other.file === undefined) continue;
+      const check = checks.find(({ id }) => findCheck(other.extension, id) !== undefined);
+      const hasServiceId = (getConsulServiceData(other)?.id ?? other.spec.id) === serviceId;
+      if (!hasServiceId && check === undefined) continue;
+      const subject = hasServiceId ? `service ID "${serviceId}"` : `check ID "${check!.id}"`;
+      throw new RollcallError('DENIED', `${subject} is defined in ${other.file}: choose another`);
+    }
   }
 
   #requireCapacity(token: string | undefined): void {

@@ -52,6 +52,7 @@ export class TestRegistry {
   readonly logs: Record<string, unknown>[] = [];
   metrics = new MetricsRegistry();
   registry!: Registry;
+  context!: AgentContext;
   readonly #endpoints: readonly string[];
   readonly #clientOptions: ClientOptions;
 
@@ -72,6 +73,7 @@ export class TestRegistry {
     const registry = await startRegistry(context);
     onTestFinished(() => registry.close().then(() => context.client.close()));
     this.registry = registry;
+    this.context = context;
     await this.reload(services);
     return this;
   }

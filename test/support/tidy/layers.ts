@@ -358,6 +358,7 @@ export const LAYERS: readonly Layer[] = [
       'lib/fs',
       'lib/time',
       'lib/system-random.ts',
+      'protocols/consul/metadata.ts',
     ],
     types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client/index.ts'],
     packages: ['prom-client', 'node:'],
