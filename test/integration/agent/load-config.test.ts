@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { findUntrustedWriter } from '../../../src/agent/config/file-permissions.js';
 import { loadConfig } from '../../../src/agent/config/load-config.js';
 
@@ -109,15 +109,15 @@ test.each([
   });
 });
 
-test.runIf(process.geteuid?.() === 0).each(['file', 'links'] as const)(
-  'a command is refused if another user owns the path "%s"',
-  async (name) => {
-    const paths = createLinkedService();
-    fs.chownSync(paths[name], 4242, 0);
-    const { errors } = await load(paths.services);
-    expect(errors).toEqual({ 'web.yaml': expect.stringContaining(`${paths[name]} belongs`) });
-  },
-);
+test('a command is refused if another user owns a directory on the way to it', async () => {
+  const paths = createLinkedService();
+  // Only root can give a directory away. Any other user has the agent assume another user ID.
+  if (process.geteuid!() === 0) fs.chownSync(paths.links, 4242, 0);
+  else vi.spyOn(process, 'geteuid').mockReturnValue(4242);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { errors } = await load(paths.services);
+  expect(errors).toEqual({ 'web.yaml': expect.stringContaining('belongs to user') });
+});
 
 test("a script check in Consul's format is refused in a file that others can write", async () => {
   const service = { name: 'a', port: 1, check: { args: ['true'], interval: '1s' } };
