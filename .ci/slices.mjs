@@ -42,6 +42,7 @@ const ZOOKEEPER = [
  * installed.
  */
 export const SLICES = {
+  'e2e/agent': {},
   'e2e/cli': {},
   'e2e/cluster': { debian: [...ZOOKEEPER, ...JAVA, ...PYTHON_GRPC] },
   'e2e/diagnostics': { debian: ['iproute2'] },
