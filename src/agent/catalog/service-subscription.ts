@@ -6,12 +6,13 @@ import { ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Discovery, InstanceSet } from '../../client/index.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { AgentContext } from '../context.js';
+import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
 import { SharedView } from './shared-view.js';
 
 export class ServiceSubscription extends SharedView<ServiceState> {
   readonly service: string;
   readonly #client: AgentContext['client'];
-  #discovery: Discovery | undefined;
+  #lease: DiscoveryLease | undefined;
   /** If true, the return of the cluster counts as a change, so that blocking queries notice it. */
   #hasServedStale = false;
 
@@ -26,9 +27,9 @@ export class ServiceSubscription extends SharedView<ServiceState> {
   }
 
   get staleMs(): number | undefined {
-    const state = this.#discovery?.state;
+    const state = this.#lease?.discovery.state;
     if (state === 'LIVE' || state === 'CONFIRMED_EMPTY') return undefined;
-    return Math.round(this.#discovery?.ageMs ?? 0);
+    return Math.round(this.#lease?.discovery.ageMs ?? 0);
   }
 
   override getState(): ServiceState {
@@ -38,17 +39,17 @@ export class ServiceSubscription extends SharedView<ServiceState> {
   }
 
   protected subscribe(): void {
-    const discovery = this.#client.discover(this.service);
-    this.#discovery = discovery;
-    discovery.subscribe((instanceSet) => {
-      if (this.#discovery === discovery) this.#onUpdate(discovery, instanceSet);
+    const lease = leaseDiscovery(this.#client, this.service);
+    this.#lease = lease;
+    lease.subscribe((instanceSet) => {
+      if (this.#lease === lease) this.#onUpdate(lease.discovery, instanceSet);
     });
   }
 
   protected unsubscribe(): void {
-    const discovery = this.#discovery;
-    this.#discovery = undefined;
-    void discovery?.close();
+    const lease = this.#lease;
+    this.#lease = undefined;
+    lease?.release();
   }
 
   #onUpdate(discovery: Discovery, instanceSet: InstanceSet): void {

@@ -5,6 +5,7 @@ import type { Discovery, Instance } from '../../client/index.js';
 import { getPoolKey, shouldKeepSockets } from '../../integrations/http/address.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { AgentContext } from '../context.js';
+import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
 import { SERVICE_IDLE_MS, SERVICES_MAX, SOCKET_IDLE_MS } from './limits.js';
 import type { ProxyMetrics } from './metrics.js';
 import { ProxyError } from './proxy-error.js';
@@ -12,6 +13,7 @@ import { SocketPool } from './socket-pool.js';
 
 export class Service {
   readonly discovery: Discovery;
+  readonly #lease: DiscoveryLease;
   readonly #time: Time;
   readonly #pools = new Map<string, SocketPool>();
   /** A cache of `#pools`, which saves computing the pool key for each request. */
@@ -19,10 +21,11 @@ export class Service {
   #userCount = 0;
   #releasedAtMs = 0;
 
-  constructor(discovery: Discovery, time: Time) {
-    this.discovery = discovery;
+  constructor(lease: DiscoveryLease, time: Time) {
+    this.discovery = lease.discovery;
+    this.#lease = lease;
     this.#time = time;
-    discovery.subscribe(({ instances }) => this.#retainPools(instances));
+    lease.subscribe(({ instances }) => this.#retainPools(instances));
   }
 
   /** The maximum number of attempts of one call, from the service's settings. */
@@ -60,9 +63,9 @@ export class Service {
     for (const pool of this.#pools.values()) pool.sweep();
   }
 
-  close(): Promise<void> {
+  close(): void {
     this.#retainPools([]);
-    return this.discovery.close();
+    this.#lease.release();
   }
 
   #retainPools(instances: readonly Instance[]): void {
@@ -108,7 +111,7 @@ export class ServiceTable {
     const { client, time } = this.#context;
     this.#close(name);
     const evictedName = this.#services.size < SERVICES_MAX ? undefined : this.#selectEviction();
-    const service = new Service(client.discover(name), time);
+    const service = new Service(leaseDiscovery(client, name), time);
     if (evictedName !== undefined) this.#close(evictedName);
     this.#services.set(name, service);
     this.#metrics.services.set(this.#services.size);
@@ -134,8 +137,7 @@ export class ServiceTable {
     this.#services.delete(name);
     this.#metrics.removeService(name);
     this.#metrics.services.set(this.#services.size);
-    // This fails only if the client is closing, which ends the subscription anyway.
-    service.close().catch(() => {});
+    service.close();
   }
 
   #scheduleSweep(): void {

@@ -368,6 +368,7 @@ export const LAYERS: readonly Layer[] = [
     imports: [
       'model',
       'catalog',
+      'agent/shared-discovery.ts',
       'client/discovery/balancing-config.ts',
       'integrations/http/address.ts',
       'rpc/tcp-listener.ts',

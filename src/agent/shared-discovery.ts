@@ -1,0 +1,57 @@
+/**
+ * One discovery view per service for all parts of the agent. Each `discover` call would open its
+ * own watch and write the same cache file.
+ */
+import type { Client, Discovery, InstanceSet } from '../client/index.js';
+
+export interface DiscoveryLease {
+  readonly discovery: Discovery;
+  /** Calls the listener with the latest update, if any, and with each one until the release. */
+  subscribe(listener: (instanceSet: InstanceSet) => void): void;
+  /** Closes the view if this was its last lease. Call it once. */
+  release(): void;
+}
+
+interface Entry {
+  readonly discovery: Discovery;
+  leaseCount: number;
+  latest?: InstanceSet;
+}
+
+/** The views of each client. The holders of the leases limit their number. */
+const entriesByClient = new WeakMap<Client, Map<string, Entry>>();
+
+export function leaseDiscovery(client: Client, service: string): DiscoveryLease {
+  const entries = entriesByClient.get(client) ?? new Map<string, Entry>();
+  entriesByClient.set(client, entries);
+  const existing = entries.get(service);
+  const isOpen = existing !== undefined && existing.discovery.state !== 'CLOSED';
+  const entry = isOpen ? existing : createEntry(client.discover(service));
+  entries.set(service, entry);
+  entry.leaseCount++;
+  const { discovery } = entry;
+  const subscriptions: Disposable[] = [];
+  return {
+    discovery,
+    subscribe(listener) {
+      // The view does not repeat the error for which it is still pending, such as DENIED.
+      const missed = discovery.state === 'PENDING' ? entry.latest : undefined;
+      subscriptions.push(discovery.subscribe(listener));
+      if (missed !== undefined) listener(missed);
+    },
+    release() {
+      for (const subscription of subscriptions) subscription[Symbol.dispose]();
+      if (--entry.leaseCount > 0) return;
+      if (entries.get(service) === entry) entries.delete(service);
+      void discovery.close();
+    },
+  };
+}
+
+function createEntry(discovery: Discovery): Entry {
+  const entry: Entry = { discovery, leaseCount: 0 };
+  discovery.subscribe((instanceSet) => {
+    entry.latest = instanceSet;
+  });
+  return entry;
+}
