@@ -107,7 +107,7 @@ export class Exchange implements CallHandler {
     this.end();
     this.#runtime.metrics.countError(error.reason);
     if (this.#response.headersSent) this.#response.destroy();
-    else this.#response.writeHead(error.status, error.headers).end(error.body);
+    else this.#response.writeHead(error.status, error.statusText, error.headers).end(error.body);
   }
 
   /** Releases what the exchange holds. An unfinished attempt does not count as a failure. */
@@ -211,8 +211,7 @@ export class Exchange implements CallHandler {
       this.#dropUpstream();
       return this.#connect(this.#pool!.endpoint, limits.CONNECT_TIMEOUT_MS);
     }
-    const failure = new ProxyError('bad_response', `no valid response: ${error.message}`);
-    this.#failAttempt(failure, isRepeatable ? 'repeatable' : 'final');
+    this.#failAttempt(toBadResponse(error), isRepeatable ? 'repeatable' : 'final');
   }
 
   #failAttempt(error: ProxyError, outcome: Parameters<Call['retry']>[1]): void {
@@ -233,13 +232,20 @@ export class Exchange implements CallHandler {
     const response = this.#response;
     const status = source.statusCode!;
     const latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
-    if (status < 200 || !VALID_REASON_PHRASE.test(source.statusMessage!))
-      return this.#failAttempt(new ProxyError('bad_response', 'invalid status line'), 'final');
-    response.writeHead(status, source.statusMessage, this.#getResponseHeaders(source));
+    try {
+      if (status < 200) throw new Error(`unexpected status ${status}`);
+      // Node.js parses some responses that it refuses to send.
+      response.writeHead(status, source.statusMessage, this.#getResponseHeaders(source));
+    } catch (error) {
+      return this.#failAttempt(toBadResponse(error as Error), 'final');
+    }
     // The first chunk of a stream may come much later than its headers.
     if (source.headers['content-length'] === undefined) response.flushHeaders();
+    let lastChunk: Buffer | undefined;
     source.on('data', (chunk: Buffer) => {
-      if (response.write(chunk)) return;
+      // Hold back the last chunk, so that one write sends it and ends the response.
+      if (source.complete && source.readableLength === 0) lastChunk = chunk;
+      if (lastChunk !== undefined || response.write(chunk)) return;
       source.pause();
       if (response.listenerCount('drain') === 0) response.on('drain', () => source.resume());
     });
@@ -249,7 +255,7 @@ export class Exchange implements CallHandler {
       // If the instance responded before it had the whole request, the connection is not reusable.
       if (upstream.writableFinished) this.#upstream = undefined;
       forwardTrailers(source, response);
-      response.end();
+      response.end(lastChunk);
     });
     source.on('error', () => {
       if (this.#upstream !== upstream) return;
@@ -281,5 +287,6 @@ export class Exchange implements CallHandler {
   }
 }
 
-/** Node.js parses reason phrases with control characters, but throws when it is to send them. */
-const VALID_REASON_PHRASE = /^[\t\x20-\x7e\x80-\xff]*$/;
+function toBadResponse({ message }: Error): ProxyError {
+  return new ProxyError('bad_response', `no valid response: ${message}`);
+}

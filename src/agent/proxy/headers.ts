@@ -22,16 +22,20 @@ const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
 export function getEndToEndHeaders(rawHeaders: string[], replaced: readonly string[]): string[] {
   const forwarded: string[] = [];
   let options: string[] | undefined;
+  let length: string | undefined;
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const name = rawHeaders[i]!.toLowerCase();
     const value = rawHeaders[i + 1]!;
     if (name === 'connection' && value !== 'keep-alive')
       options = [...(options ?? []), ...value.toLowerCase().split(/\s*,\s*/)];
     if (HOP_BY_HOP_HEADERS.has(name) || replaced.includes(name)) continue;
+    if (name === 'content-length') length = value;
     // Node.js decodes and applies only the chunked coding, so any other must stay declared.
-    if (name !== 'transfer-encoding' || value.toLowerCase() !== 'chunked')
+    else if (name !== 'transfer-encoding' || value.toLowerCase() !== 'chunked')
       forwarded.push(rawHeaders[i]!, value);
   }
+  // Node.js corrupts a Content-Disposition that is not ASCII if it follows Content-Length.
+  if (length !== undefined) forwarded.push('Content-Length', length);
   // Removing the framing headers would let a body pass as another request (request smuggling).
   const named = options?.filter((name) => !/^(content-length|transfer-encoding)$/.test(name));
   return named === undefined ? forwarded : omitHeaders(forwarded, named);

@@ -1,4 +1,5 @@
 /** The errors with which the proxy itself responds. */
+import { STATUS_CODES } from 'node:http';
 import { isRollcallError } from '../../model/errors.js';
 
 const STATUS_BY_REASON = {
@@ -27,6 +28,10 @@ export class ProxyError extends Error {
 
   get status(): number {
     return STATUS_BY_REASON[this.reason];
+  }
+
+  get statusText(): string {
+    return STATUS_CODES[this.status]!;
   }
 
   get body(): string {

@@ -1,11 +1,5 @@
 /** One loopback listener, of the proxy or of a fixed port, and its client connections. */
-import {
-  createServer,
-  type IncomingMessage,
-  type Server,
-  ServerResponse,
-  STATUS_CODES,
-} from 'node:http';
+import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Cancel } from '../../lib/environment.js';
 import { isLoopback, parseHostPort } from '../../lib/net/address.js';
@@ -163,7 +157,7 @@ export class ProxyListener implements Listener {
         `closed a connection to ${this.address}: ${error.message}`,
       );
     if (this.#mode?.protocol === 'tcp') return void socket.destroy();
-    const statusLine = `HTTP/1.1 ${error.status} ${STATUS_CODES[error.status]}`;
+    const statusLine = `HTTP/1.1 ${error.status} ${error.statusText}`;
     socket.write(formatHead(statusLine, [...error.headers, 'connection', 'close']));
     socket.resume().end(error.body, () => socket.destroy());
   }

@@ -5,8 +5,10 @@ import https from 'node:https';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
+import { RecentIdentities } from '../../../src/agent/registry/identities.js';
 import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
   connectRaw,
@@ -87,6 +89,19 @@ describe('forwarding', () => {
       trailers: { checksum: '7' },
     });
   });
+
+  test.each(['Content-Length: 2', 'Connection: close'])(
+    'a header that is not ASCII passes unchanged after %s',
+    async (framing) => {
+      const value = Buffer.from('attachment; filename="文.txt"').toString('latin1');
+      const response = `HTTP/1.1 200 OK\r\n${framing}\r\nContent-Disposition: ${value}\r\n\r\nok`;
+      const server = net.createServer((socket) =>
+        socket.once('data', () => socket.end(response, 'latin1')),
+      );
+      await fixture.register('web', await listen(server));
+      expect((await fixture.send()).headers['content-disposition']).toBe(value);
+    },
+  );
 
   test('an https instance is called over TLS, and its certificate is verified', async () => {
     const { certificate: cert, key } = createAuthority('ca').issue('web');
@@ -297,6 +312,19 @@ describe('load balancing', () => {
     upstream.destroy();
     await expect(text(response)).rejects.toMatchObject({ code: 'ECONNRESET' });
     expect(await fixture.readMetric('attempts_total', 'error')).toBe(1);
+  });
+
+  test('the proxy and the local APIs share one subscription, which ends with its last user', async () => {
+    await addInstance(echoRequest);
+    await fixture.send();
+    const catalog = new AgentCatalog(fixture.context, new RecentIdentities());
+    const { instances } = await catalog.read('web', { identities: [], namespace: '' });
+    const countViews = () => fixture.context.client.describe().discoveries.length;
+    expect([instances.length, countViews()]).toEqual([1, 1]);
+    await catalog.close();
+    expect(countViews()).toBe(1);
+    await fixture.proxy.close(0);
+    expect(countViews()).toBe(0);
   });
 
   test('requests continue while the cluster is down', async () => {
