@@ -13,7 +13,13 @@ import {
   IDEMPOTENT_METHODS,
 } from '../../model/error-classification.js';
 import { Call, type CallHandler } from './call.js';
-import { formatHead, getEndToEndHeaders, getFramingHeader, hasBody } from './headers.js';
+import {
+  flushHeaders,
+  formatHead,
+  getEndToEndHeaders,
+  getFramingHeader,
+  hasBody,
+} from './headers.js';
 import * as limits from './limits.js';
 import { ProxyError, toProxyError } from './proxy-error.js';
 import { forwardTrailers, RequestBody } from './request-body.js';
@@ -240,7 +246,7 @@ export class Exchange implements CallHandler {
       return this.#failAttempt(toBadResponse(error as Error), 'final');
     }
     // The first chunk of a stream may come much later than its headers.
-    if (source.headers['content-length'] === undefined) response.flushHeaders();
+    if (source.headers['content-length'] === undefined) flushHeaders(response);
     let lastChunk: Buffer | undefined;
     source.on('data', (chunk: Buffer) => {
       // Hold back the last chunk, so that one write sends it and ends the response.

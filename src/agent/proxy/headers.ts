@@ -1,5 +1,5 @@
-/** Filters and formats raw header lists, in which names and values alternate. Pure. */
-import type { IncomingMessage } from 'node:http';
+/** Filters and formats raw header lists, in which names and values alternate. */
+import type { IncomingMessage, OutgoingMessage } from 'node:http';
 
 type Message = Pick<IncomingMessage, 'rawHeaders' | 'headers'>;
 
@@ -58,6 +58,13 @@ export function getFramingHeader({ headers }: Message, method: string): string[]
     return encoding.toLowerCase() === 'chunked' ? ['Transfer-Encoding', 'chunked'] : [];
   const isFramed = headers['content-length'] !== undefined || METHODS_WITHOUT_CONTENT.test(method);
   return isFramed ? [] : ['Content-Length', '0'];
+}
+
+const NO_BYTES = Buffer.alloc(0);
+
+/** Sends the headers before the body. Node's `flushHeaders` corrupts those that are not ASCII. */
+export function flushHeaders(message: OutgoingMessage): void {
+  message.write(NO_BYTES);
 }
 
 /** Serializes a start line and headers, for a socket that the HTTP server has released. */

@@ -1,5 +1,6 @@
 /** Streams a request body to an instance, and buffers a small one so that it can be sent again. */
 import type { ClientRequest, IncomingMessage } from 'node:http';
+import { flushHeaders } from './headers.js';
 import { REPLAY_BYTES_MAX } from './limits.js';
 
 export class RequestBody {
@@ -35,7 +36,7 @@ export class RequestBody {
     this.#target = target;
     for (const chunk of this.#chunks ?? []) target.write(chunk);
     if (source.readableEnded) return this.#end();
-    if (source.readableLength === 0) target.flushHeaders();
+    if (source.readableLength === 0) flushHeaders(target);
     target.on('drain', () => this.#target === target && source.resume());
     if (!this.#isReading)
       source.on('data', (chunk: Buffer) => this.#onData(chunk)).on('end', () => this.#end());
