@@ -321,6 +321,7 @@ export const LAYERS: readonly Layer[] = [
     types: ['client/index.ts'],
     packages: ['undici', 'node:'],
   },
+  { folder: 'agent/shared-discovery.ts', imports: [], types: ['client/index.ts'] },
   {
     folder: 'agent',
     imports: ['model', 'lib/time', 'client'],
@@ -329,7 +330,13 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'agent/catalog',
-    imports: ['model', 'codec', 'catalog', 'api/cache/cache-entries.ts'],
+    imports: [
+      'agent/shared-discovery.ts',
+      'model',
+      'codec',
+      'catalog',
+      'api/cache/cache-entries.ts',
+    ],
     types: ['agent', 'api', 'client/index.ts'],
     packages: ['prom-client', 'node:'],
   },
