@@ -106,6 +106,7 @@ describe('checks', () => {
     await poll(async () => {
       if ((await agent.list())[0] === 'web:DOWN') return true;
       await agent.time.advance(HOUR_MS);
+      return false;
     }).toBe(true);
     expect(state.requests).toBeGreaterThanOrEqual(4);
     await poll(readStates).toEqual(['DOWN']);
