@@ -329,6 +329,23 @@ export const LAYERS: readonly Layer[] = [
     packages: ['prom-client', 'node:'],
   },
   {
+    folder: 'agent/apis',
+    imports: [
+      'model',
+      'codec',
+      'catalog',
+      'rpc',
+      'gen',
+      'api',
+      'protocols',
+      'server/connection-limiter.ts',
+      'client/registration/address',
+      'agent/local-machine.ts',
+    ],
+    types: ['agent', 'client/index.ts'],
+    packages: ['hono', 'prom-client', 'node:'],
+  },
+  {
     folder: 'agent/catalog',
     imports: [
       'agent/shared-discovery.ts',
