@@ -76,17 +76,17 @@ export const LOG_EVENTS = {
     'The keys of a JWT issuer cannot be fetched. Cached keys remain valid.',
   'access.login_failed': 'A client presented an invalid token or password.',
   'access.would_deny': 'A client lacks a grant, and would be denied if rules were enforced.',
+  'agent.client': "One of the agent's clients of the cluster reported a problem.",
+  'agent.config_invalid': 'A service file of the agent is invalid, or its port cannot be opened.',
   'agent.registration_ended':
     'An instance of the agent was removed by an operator, for a refused token, or for a check that stayed critical.',
   'agent.registration_failed':
     'The agent cannot register a service, because it is invalid or the cluster refuses it.',
+  'agent.reload_failed': 'The agent refused a reload, and keeps its previous services.',
   'agent.state_damaged':
     'A state file of the agent is damaged or belongs to another host, and is ignored.',
   'agent.state_write_failed':
     'The agent cannot store registrations, check states or session secrets.',
-  'agent.client': "One of the agent's clients of the cluster reported a problem.",
-  'agent.config_invalid': 'A service file of the agent is invalid, or its port cannot be opened.',
-  'agent.reload_failed': 'The agent refused a reload, and keeps its previous services.',
   'backup.failed': 'An automatic backup failed. It is retried soon.',
   'backup.prune_failed': 'An old backup could not be deleted.',
   'call.failed': 'A request failed with an internal error, which indicates a bug.',

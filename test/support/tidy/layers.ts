@@ -325,7 +325,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'agent',
     imports: ['model', 'lib/time', 'client'],
-    types: ['api'],
+    types: ['api', 'protocols/consul/machines.ts'],
     packages: ['prom-client', 'node:'],
   },
   {
