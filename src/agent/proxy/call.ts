@@ -14,6 +14,8 @@ export interface CallOptions {
   readonly service: string;
   readonly key?: string | undefined;
   readonly selection?: Selection | undefined;
+  /** The call does not start before this resolves. */
+  readonly confirmed?: Promise<void> | undefined;
 }
 
 export interface CallHandler {
@@ -43,6 +45,12 @@ export class Call {
   }
 
   start(): void {
+    const { confirmed } = this.#options;
+    if (confirmed === undefined) this.#startWhenLoaded();
+    else void confirmed.then(() => this.#startWhenLoaded());
+  }
+
+  #startWhenLoaded(): void {
     const { discovery } = this.service;
     if (discovery.state !== 'PENDING') return this.#startAttempt(false);
     discovery.ready({ min: 0, timeoutMs: LOAD_TIMEOUT_MS }).then(

@@ -12,7 +12,7 @@ import {
   classifyHttpStatus,
   IDEMPOTENT_METHODS,
 } from '../../model/error-classification.js';
-import { Call, type CallHandler } from './call.js';
+import { Call, type CallHandler, type CallOptions } from './call.js';
 import {
   flushHeaders,
   formatHead,
@@ -36,8 +36,7 @@ import type { SocketPool } from './socket-pool.js';
 import { splice } from './tunnel.js';
 
 /** The destination of all requests of a fixed port. */
-export interface FixedRoute {
-  readonly service: string;
+export interface FixedRoute extends CallOptions {
   readonly selection: Selection;
 }
 
@@ -88,7 +87,7 @@ export class Exchange implements CallHandler {
       if (target.service === undefined)
         return this.#connect(target.endpoint, limits.EXTERNAL_CONNECT_TIMEOUT_MS);
       const key = headers[this.#runtime.stickyHeader]?.toString() || undefined;
-      const options = { service: target.service, key, selection: route?.selection };
+      const options = { ...route, service: target.service, key };
       this.#call = new Call(this.#runtime, options, this);
     } catch (error) {
       return this.fail(toProxyError(error));

@@ -3,6 +3,7 @@ import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, expect, test } from 'vitest';
 import type { FixedPort } from '../../../src/agent/context.js';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/agent/proxy/limits.js';
 import {
   connectRaw,
   getResponse,
@@ -13,6 +14,7 @@ import {
   serveHttp,
   startProxyFixture,
 } from '../../support/agent/proxy.js';
+import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
 
 const PRIMARY = { role: 'primary' };
@@ -126,6 +128,22 @@ test('a connection stays open while its instance drains or the cluster is down',
   await fixture.waitForInstances('db', ([instance]) => instance?.state === 'DRAINING');
   await fixture.cluster.kill('r1');
   await expectOpen(raw);
+});
+
+test('a new port uses a stale primary only after it has waited for the cluster', async () => {
+  await addInstance('a', PRIMARY);
+  await apply(define({ listen: otherPort }));
+  await connectTo('a', otherPort);
+  await fixture.cluster.kill('r1');
+  const getView = () => fixture.context.client.describe().discoveries[0]!;
+  await until(() => getView().state === 'STALE', 'a stale list');
+  await apply(define({ select: 'primary' }), define({ listen: otherPort }));
+  const raw = connectRaw(port);
+  await until(async () => (await fixture.readMetric('connections')) === 2, 'the connection');
+  await connectTo('a', otherPort);
+  expect(await fixture.readMetric('attempts_total')).toBe(2);
+  await fixture.time.advance(CONFIRM_TIMEOUT_MS);
+  await raw.waitFor('<a>');
 });
 
 test('an HTTP port follows the primary, ends its requests to the old one, and rejects foreign host names', async () => {
