@@ -176,12 +176,16 @@ export class ProxyListener implements Listener {
       requestTimeout: 0,
       headersTimeout: limits.CLIENT_IDLE_MS,
       keepAliveTimeout: limits.CLIENT_IDLE_MS,
+      requireHostHeader: false,
     });
     // Forward all headers. Their total size is still limited.
     server.maxHeadersCount = 0;
     const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
       this.#onRequest(request, response, false);
-    server.on('request', onRequest).on('checkContinue', onRequest);
+    // The server must not respond by itself, as it would without a Host header or to an unknown
+    // expectation. Such a response would not be counted, and an upgrade would take its socket.
+    for (const event of ['request', 'checkContinue', 'checkExpectation'])
+      server.on(event, onRequest);
     server.on('upgrade', (request, _, head) => this.#onUpgrade(request, head));
     server.on('connect', (request, _, head) => this.#onConnect(request, head));
     // The server starts to enforce its timeouts on this event.

@@ -501,3 +501,15 @@ describe('bad input', () => {
     });
   });
 });
+
+test.each([
+  ['an unknown expectation', 'Host: web.localhost\r\nExpect: nothing\r\n'],
+  ['no Host header', ''],
+])('an upgrade behind a request with %s closes only its connection', async (_, headers) => {
+  await addInstance(echoRequest);
+  const raw = connectRaw(fixture.port);
+  const upgrade = 'Host: web.localhost\r\nConnection: upgrade\r\nUpgrade: websocket\r\n';
+  raw.socket.write(`GET / HTTP/1.1\r\n${headers}\r\nGET / HTTP/1.1\r\n${upgrade}\r\n`);
+  expect(await raw.closed).not.toContain('200 OK');
+  expect((await fixture.send()).status).toBe(200);
+});
