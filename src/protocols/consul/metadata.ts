@@ -5,6 +5,7 @@
  */
 import * as v from 'valibot';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { PORT_MAX } from '../../lib/net/address.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 
@@ -20,6 +21,9 @@ const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
       Object.values(input).every((value) => v.is(schema, value)),
   );
 
+/** Clients decode a port as an integer, and reject the whole response if one is not. */
+const PORT = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(PORT_MAX));
+
 const SERVICE_DATA = v.object({
   /** The Consul service ID, which is unique only per machine. */
   id: v.string(),
@@ -28,7 +32,7 @@ const SERVICE_DATA = v.object({
   meta: v.pipe(v.array(v.string()), v.readonly()),
   /** Absent if the registration had none, which means 1 and 1. */
   weights: v.optional(v.object({ Passing: v.number(), Warning: v.number() })),
-  taggedAddresses: v.optional(recordOf(v.object({ Address: v.string(), Port: v.number() }))),
+  taggedAddresses: v.optional(recordOf(v.object({ Address: v.string(), Port: PORT }))),
   enableTagOverride: v.optional(v.boolean()),
   /** Set if the registration had no `Address`, so the instance has the address of its node. */
   usesNodeAddress: v.optional(v.boolean()),
