@@ -134,7 +134,8 @@ export class Agent {
     // Starting without the directory would deregister every service of the host.
     const directoryError = errors.find(({ file }) => file === this.#context.settings.servicesDir);
     if (directoryError) throw new Error(`${directoryError.file}: ${directoryError.message}`);
-    await applyAll([() => this.#registry.prepare(services)]);
+    const invalidFiles = errors.map(({ file }) => file);
+    await applyAll([() => this.#registry.prepare(services, invalidFiles)]);
     // Add the ports one at a time, so that one that is in use does not close the others.
     let openPorts: typeof fixedPorts = [];
     for (const port of fixedPorts) {

@@ -1,7 +1,13 @@
 /** Applies the services of the service files to the instance table. */
 import { invalidArgument } from '../../model/errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
-import { fromDefinition, type InstanceRecord, toKey, validateRecord } from './instance-record.js';
+import {
+  fromDefinition,
+  hasCommandCheck,
+  type InstanceRecord,
+  toKey,
+  validateRecord,
+} from './instance-record.js';
 import type { InstanceTable } from './instance-table.js';
 import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
 import type { ServiceDefinition } from './service-definition.js';
@@ -26,7 +32,7 @@ export class FileServices {
     this.#stored = new Map(stored.map((record) => [toKey(record.spec), record]));
   }
 
-  prepare(services: readonly ServiceDefinition[]): PreparedChange {
+  prepare(services: readonly ServiceDefinition[], invalidFiles: readonly string[]): PreparedChange {
     const tokenCount = new Set(services.map(({ token }) => token)).size;
     if (services.length > INSTANCES_MAX)
       throw invalidArgument(
@@ -44,8 +50,9 @@ export class FileServices {
       if (error !== undefined) this.#logRejection(service, error);
       return error === undefined;
     });
+    const keys = new Set(files.keys());
     return {
-      commit: () => this.#deps.table.change(() => this.#commit(valid, new Set(files.keys()))),
+      commit: () => this.#deps.table.change(() => this.#commit(valid, keys, invalidFiles)),
       rollback: async () => {},
     };
   }
@@ -58,7 +65,11 @@ export class FileServices {
   }
 
   /** An instance whose new definition was rejected is among `keys`, and so keeps running. */
-  async #commit(services: readonly ServiceDefinition[], keys: ReadonlySet<string>): Promise<void> {
+  async #commit(
+    services: readonly ServiceDefinition[],
+    keys: ReadonlySet<string>,
+    invalidFiles: readonly string[],
+  ): Promise<void> {
     const { table, sessions, instanceFiles } = this.#deps;
     for (const entry of table.entries) {
       const { file, spec } = entry.record;
@@ -72,8 +83,11 @@ export class FileServices {
       }
     }
     if (this.#stored !== undefined) {
-      for (const key of this.#stored.keys())
-        if (table.get(key) === undefined) void instanceFiles.tryWrite(key, undefined);
+      for (const [key, record] of this.#stored) {
+        if (table.get(key) !== undefined) continue;
+        if (invalidFiles.includes(record.file!) && !hasCommandCheck(record)) table.apply(record);
+        else void instanceFiles.tryWrite(key, undefined);
+      }
       this.#stored = undefined;
       sessions.prune();
     }

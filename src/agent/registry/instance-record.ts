@@ -89,6 +89,11 @@ export function resetChecks(record: InstanceRecord, output: string, time: number
   return { ...record, extension: { ...extension, health: { ...extension.health, maintenance } } };
 }
 
+/** Returns whether the instance has a command check, even if the record lacks its command. */
+export function hasCommandCheck({ extension }: InstanceRecord): boolean {
+  return extension.health.checks.some(({ kind }) => kind === 'custom');
+}
+
 /** Returns whether the check gets its results from heartbeats, and not from the agent. */
 export function isTtlCheck({ extension, commands }: InstanceRecord, checkId: string): boolean {
   return extension.definitions.get(checkId)?.probe === undefined && !commands.has(checkId);

@@ -18,9 +18,13 @@ export interface Registry {
   /**
    * Prepares to replace the services of the service files. An invalid service is logged and keeps
    * its previous definition. The first commit also removes what an earlier run has left in the
-   * cluster, so it is needed even without service files.
+   * cluster, so it is needed even without service files. It keeps that run's instances of
+   * `invalidFiles`, except those with command checks, since commands are not stored.
    */
-  prepare(services: readonly ServiceDefinition[]): Promise<PreparedChange>;
+  prepare(
+    services: readonly ServiceDefinition[],
+    invalidFiles?: readonly string[],
+  ): Promise<PreparedChange>;
   /** Stops accepting changes, drains and deregisters. The next start registers the same again. */
   leave(): Promise<void>;
   /** Stops, and leaves the sessions and instances in the cluster for the next start to resume. */
@@ -60,7 +64,7 @@ export async function startRegistry(context: AgentContext): Promise<Registry> {
   return {
     instances: new ApiInstances(context, table, identities),
     identities,
-    prepare: async (services) => fileServices.prepare(services),
+    prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     leave: () => stop('leave'),
     close: () => stop('detach'),
   };

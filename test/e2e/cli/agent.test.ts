@@ -1,4 +1,6 @@
 /** Tests the process of `rollcall agent`: startup, reload, restart and leave. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { AgentProcess } from '../../support/agent-process.js';
 import { connect } from '../../support/client.js';
@@ -29,6 +31,27 @@ test('a broken file is skipped at startup, and makes a reload change nothing', a
   agent.writeFile('broken.yaml', { service: 'db', port: 5432 });
   agent.process.kill('SIGHUP');
   await expect.poll(listPorts).toEqual([8001]);
+});
+
+test('a restart keeps the instances of a file that has become invalid, unless they run commands', async () => {
+  const { client, agent, listPorts } = await setUp();
+  agent.writeFile('job.yaml', { service: 'job', port: 8001, checks: [{ command: ['true'] }] });
+  const countJobs = async () => (await client.instances('job')).instances.length;
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  await expect.poll(countJobs).toBe(1);
+  const { instances } = await client.instances('web');
+  await agent.stop('SIGTERM');
+
+  for (const name of ['web.yaml', 'job.yaml']) agent.writeFile(name, '{');
+  await agent.start();
+  await expect.poll(countJobs).toBe(0);
+  expect((await client.instances('web')).instances).toEqual(instances);
+
+  rmSync(join(agent.servicesDir, 'job.yaml'));
+  rmSync(join(agent.servicesDir, 'web.yaml'));
+  expect((await agent.control('reload')).code).toBe(0);
+  await expect.poll(listPorts).toEqual([]);
 });
 
 test('a stopped agent leaves its instances registered, and leave deregisters them', async () => {
