@@ -89,6 +89,21 @@ export function resetChecks(record: InstanceRecord, output: string, time: number
   return { ...record, extension: { ...extension, health: { ...extension.health, maintenance } } };
 }
 
+/**
+ * Makes the checks critical whose TTL is shorter than the time for which the agent was stopped.
+ * Returns the same record if there are none.
+ */
+export function expireChecks(
+  record: InstanceRecord,
+  downtimeMs: number,
+  time: number,
+): InstanceRecord {
+  const result = { status: 'critical', output: 'no result while the agent was stopped' } as const;
+  return [...record.extension.definitions]
+    .filter(([, { ttlMs }]) => ttlMs < downtimeMs)
+    .reduce((current, [checkId]) => recordResult(current, { checkId, result }, time), record);
+}
+
 /** Returns whether the instance has a command check, even if the record lacks its command. */
 export function hasCommandCheck({ extension }: InstanceRecord): boolean {
   return extension.health.checks.some(({ kind }) => kind === 'custom');

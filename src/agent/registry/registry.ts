@@ -1,16 +1,26 @@
 /** The agent's registry: the instances of this host, their health checks and their sessions. */
+import { runPeriodically } from '../../health/check-loop.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { ApiInstances } from './api-instances.js';
 import { FileServices } from './file-services.js';
 import { RecentIdentities } from './identities.js';
-import { type InstanceRecord, toKey } from './instance-record.js';
+import { expireChecks, type InstanceRecord, toKey } from './instance-record.js';
 import { InstanceTable } from './instance-table.js';
+import { readDowntimeMs, recordRun } from './last-run.js';
 import { createCounters, createGauges } from './metrics.js';
 import type { ServiceDefinition } from './service-definition.js';
 import { type SessionFile, Sessions } from './sessions.js';
 import { StateFiles } from './state-files.js';
-import { fromStoredInstance, readBootId, type StoredInstance } from './stored-instance.js';
+import {
+  fromStoredInstance,
+  readBootId,
+  type StoredInstance,
+  toStoredInstance,
+} from './stored-instance.js';
+
+/** The interval of `recordRun`. After a kill, the downtime appears up to this much longer. */
+const RECORD_INTERVAL_MS = 5_000;
 
 export interface Registry {
   readonly instances: LocalInstances;
@@ -38,11 +48,11 @@ export async function startRegistry(context: AgentContext): Promise<Registry> {
   const instanceFiles = new StateFiles<StoredInstance>(context, 'instances', onWriteError);
   const sessionFiles = new StateFiles<SessionFile>(context, 'sessions', onWriteError);
   const hostFiles = new StateFiles<string>(context, 'host', onWriteError);
-  const now = { bootId: await readBootId(), time: context.time.wallMs() };
-  const records = (await instanceFiles.load()).map((stored) => fromStoredInstance(stored, now));
+  const bootId = await readBootId();
+  const records = await loadRecords(context, instanceFiles, bootId);
   const [hostMaintenance] = await hostFiles.load();
   const sessions = new Sessions(context, sessionFiles, await sessionFiles.load());
-  const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId: now.bootId };
+  const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId };
   const table = new InstanceTable(deps, hostMaintenance);
   createGauges(context.metrics, () => table.entries);
   for (const record of records.filter(({ file }) => file === undefined)) {
@@ -59,14 +69,54 @@ export async function startRegistry(context: AgentContext): Promise<Registry> {
   const fileServices = new FileServices({ ...deps, table }, fileRecords);
   const identities = new RecentIdentities();
   let stopped: Promise<void> | undefined;
+  const stopRecording = keepRecordingRun(context, [instanceFiles, sessionFiles]);
   const stop = (mode: 'leave' | 'detach'): Promise<void> =>
-    (stopped ??= table.stop().then(() => sessions.stop(mode)));
+    (stopped ??= Promise.all([table.stop(), stopRecording()]).then(() => sessions.stop(mode)));
   return {
     instances: new ApiInstances(context, table, identities),
     identities,
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     leave: () => stop('leave'),
     close: () => stop('detach'),
+  };
+}
+
+/** After a stop that outlasts the sessions, results that are older than their TTL are discarded. */
+async function loadRecords(
+  context: AgentContext,
+  files: StateFiles<StoredInstance>,
+  bootId: string,
+): Promise<InstanceRecord[]> {
+  const downtimeMs = await readDowntimeMs(context);
+  const time = context.time.wallMs();
+  const records = (await files.load()).map((file) => fromStoredInstance(file, { bootId, time }));
+  if (downtimeMs <= context.settings.sessionTimeoutMs + RECORD_INTERVAL_MS) return records;
+  const expire = async (record: InstanceRecord): Promise<InstanceRecord> => {
+    const expired = expireChecks(record, downtimeMs, time);
+    // The next start must not find the old results, because it will see only a short stop.
+    if (expired !== record)
+      await files.tryWrite(toKey(record.spec), toStoredInstance(expired, bootId));
+    return expired;
+  };
+  return Promise.all(records.map(expire));
+}
+
+/**
+ * Records that the agent is running, and repeats the writes that failed, so that the state is
+ * current if the agent is killed. Returns a function that stops it.
+ */
+function keepRecordingRun(
+  context: AgentContext,
+  files: readonly Pick<StateFiles<unknown>, 'flush'>[],
+): () => Promise<void> {
+  const controller = new AbortController();
+  const run = async (): Promise<void> =>
+    void (await Promise.all([recordRun(context), ...files.map((file) => file.flush())]));
+  const getIntervalMs = () => RECORD_INTERVAL_MS;
+  const running = runPeriodically(run, { time: context.time, getIntervalMs }, controller.signal);
+  return () => {
+    controller.abort();
+    return running.then(() => recordRun(context));
   };
 }
 

@@ -335,6 +335,39 @@ describe('restart', () => {
     expect(await read()).toMatchObject([{ state: 'UP', checks: [PASSING] }]);
   });
 
+  test('results that have expired during a long stop are critical, also after another restart', async () => {
+    const longCheck = ttlCheck('long');
+    const definition = { ...longCheck.definition, ttlMs: 3 * HOUR_MS };
+    const services = [fileService('api', [{ ...longCheck, definition }])];
+    await agent.start(services);
+    await agent.instances.register(apiService('web', [ttlCheck('beat')]), agent.caller());
+    await agent.instances.report(BEAT, PASSING, agent.caller());
+    await agent.instances.report(
+      { service: 'api', id: 'a', checkId: 'long' },
+      PASSING,
+      agent.caller(),
+    );
+    await agent.registry.close();
+    await agent.time.advance(2 * HOUR_MS);
+    for (let starts = 0; starts < 2; starts++) {
+      await agent.start(services);
+      expect(await agent.list()).toEqual(['api:UP', 'web:DOWN']);
+      await agent.registry.close();
+    }
+  });
+
+  test('a result that is older than its TTL stays if the agent has run until its restart', async () => {
+    const services = [fileService('web', [ttlCheck('beat')])];
+    await agent.start(services);
+    for (let beats = 0; beats < 3; beats++) {
+      await agent.instances.report(BEAT, PASSING, agent.caller());
+      await agent.time.advance(0.5 * HOUR_MS);
+    }
+    await agent.registry.close();
+    await agent.start(services);
+    expect(await agent.list()).toEqual(['web:UP']);
+  });
+
   test('leave refuses changes, drains and closes the session; a start registers again', async () => {
     await agent.start([fileService('api')]);
     await agent.instances.register(apiService('web'), agent.caller());
@@ -390,6 +423,17 @@ describe('state files', () => {
     expect(agent.logs[0]).toMatchObject({ message: mentioning('host1') });
   });
 
+  test('a check result that could not be stored is stored later, without a stop', async () => {
+    const services = [fileService('web', [ttlCheck('beat')])];
+    await agent.start(services);
+    const directory = join(agent.dataDir, 'registry', 'instances');
+    await rm(directory, { recursive: true });
+    await agent.instances.report(BEAT, PASSING, agent.caller());
+    await mkdir(directory);
+    await agent.time.advance(60_000);
+    await poll(() => listStateFiles('instances')).toEqual([expect.stringMatching(/\.state$/)]);
+  });
+
   test('if writes fail, a registration is refused but check results reach the cluster', async () => {
     await agent.start([fileService('web', [ttlCheck('beat')])]);
     await rm(join(agent.dataDir, 'registry', 'instances'), { recursive: true });
@@ -400,7 +444,7 @@ describe('state files', () => {
     await poll(readStates).toEqual(['UP']);
     expect(await agent.list()).toEqual(['web:UP']);
     expect(getEvents()).toEqual(['agent.state_write_failed']);
-    expect(await agent.metrics.metrics()).toContain('state_write_errors_total 2');
+    expect(await agent.metrics.metrics()).toMatch(/state_write_errors_total ([2-9]|\d\d)/);
     await mkdir(join(agent.dataDir, 'registry', 'instances'));
     await agent.registry.close();
     await agent.start([fileService('web', [ttlCheck('beat')])]);
