@@ -26,6 +26,8 @@ import { cpuSeconds, residentMb } from './usage.mjs';
 const COMMAND = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url));
 const HOST = 'web.localhost';
 const CONNECTIONS = 32;
+/** The number of requests before the measurement, after which the JIT compiler has finished. */
+const WARM_UP_REQUESTS = 30_000;
 const MICROSECONDS = { us: 1, ms: 1e3, s: 1e6 };
 const HAPROXY_DEFAULTS = `global
   nbthread 1
@@ -116,8 +118,8 @@ async function measure(startProxy, setup) {
   const child = startProxy({ ...setup, port });
   await waitUntilServing(child, port);
   const shortSeconds = Math.ceil(seconds / 2);
-  // The first run warms up the JIT compiler and the connection pools.
-  await runWrk(port, CONNECTIONS, shortSeconds);
+  for (let sent = 0; sent < WARM_UP_REQUESTS; )
+    sent += (await runWrk(port, CONNECTIONS, 1)).requests;
   const cpuBefore = cpuSeconds(child.pid);
   const { requests } = await runWrk(port, CONNECTIONS, seconds);
   const cpu = cpuSeconds(child.pid) - cpuBefore;
