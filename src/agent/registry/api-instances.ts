@@ -6,7 +6,7 @@ import { validateText } from '../../codec/command-field-codecs.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import { validateCheckReport } from '../../codec/instance-extension.js';
 import { toValidationError } from '../../codec/validation-error.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import {
   applyExtensionSpec,
   findCheck,
@@ -63,10 +63,11 @@ export class ApiInstances implements LocalInstances {
     const table = this.#table;
     const token = this.#authenticate(caller);
     const key = toKey(registration.spec);
+    const predecessor = await this.#findPredecessor(table.get(key)?.record, token);
     const { entry, record, previous, attempt } = await table.change(async () => {
       const previous = table.get(key)?.record;
       if (previous === undefined) this.#requireCapacity(token);
-      else requireApiOwner(previous, token);
+      else requireApiOwner(previous, previous.token === token ? token : (predecessor ?? token));
       const record = this.#toRecord(registration, previous, token);
       this.#rejectIdsOfFiles(record, registration.checks);
       const entry = await this.#put(record);
@@ -173,14 +174,39 @@ export class ApiInstances implements LocalInstances {
     throw new RollcallError('UNAVAILABLE', 'too many tokens are in use at once; retry the request');
   }
 
+  /**
+   * Returns the token of a local client's instance if `token` may replace it, as after a rotation.
+   * Only the cluster can verify that, so it rejects while the cluster is down.
+   */
+  async #findPredecessor(
+    record: InstanceRecord | undefined,
+    token: string | undefined,
+  ): Promise<string | undefined> {
+    if (record?.token === undefined || record.file !== undefined) return undefined;
+    if (token === undefined || token === record.token) return undefined;
+    const identity = findAuthenticatedIdentity((await this.#explain(token)).identities);
+    const mayReplace = await this.#explain(record.token).then(
+      ({ identities }) =>
+        identity !== undefined && findAuthenticatedIdentity(identities) === identity,
+      // The registration of a token that is no longer valid is about to end.
+      (error) => (isRollcallError(error, 'UNAUTHENTICATED') ? true : Promise.reject(error)),
+    );
+    return mayReplace ? record.token : undefined;
+  }
+
+  /** Asks the cluster for the identities of a token, and whether it may operate all services. */
+  #explain(token: string | undefined) {
+    const client = this.#context.connect({ token });
+    return client.admin.access
+      .explain({ verb: 'operate', path: SERVICES_ROOT })
+      .finally(() => client.close());
+  }
+
   /** Maintenance of the host affects every identity, so a token must be that of an operator. */
   async #authorizeHostMaintenance(caller: HostCaller): Promise<void> {
     const token = this.#authenticate(caller);
     if (this.#context.settings.allowsLocalRegistration) return;
-    const client = this.#context.connect({ token });
-    const { isAllowed, mode, reason } = await client.admin.access
-      .explain({ verb: 'operate', path: SERVICES_ROOT })
-      .finally(() => client.close());
+    const { isAllowed, mode, reason } = await this.#explain(token);
     if (isAllowed || mode !== 'enforce') return;
     const text = `maintenance of the host needs a token that may operate all services: ${reason}`;
     throw new RollcallError('DENIED', text);
@@ -254,7 +280,10 @@ export class ApiInstances implements LocalInstances {
 
 function requireOwner(record: InstanceRecord, token: string | undefined): void {
   if (record.token === token) return;
-  const text = `${toKey(record.spec)} was registered with another token: use that token, or \`rollcall drain\` or \`rollcall deregister\``;
+  const text =
+    record.file === undefined
+      ? `${toKey(record.spec)} was registered with another token: use that token, register it again if the token was rotated, or use \`rollcall drain\` or \`rollcall deregister\``
+      : `${toKey(record.spec)} is defined in ${record.file} ${record.token === undefined ? 'without a token' : 'with another token'}: set its \`token\` to this client's, and reload the agent`;
   throw new RollcallError('DENIED', text);
 }
 

@@ -174,9 +174,10 @@ export class Agent {
   /**
    * Returns the instance as the target of a change. One with checks needs its own token even where
    * access control would allow others, because a program that it has replaced may still be running.
+   * An agent's registry applies this rule to every instance itself.
    */
   #toTarget(instance: Instance): InstanceRef {
-    if ((instance.checks?.length ?? 0) > 0) this.#requireOwn(instance);
+    if (!this.machine.isLocal && (instance.checks?.length ?? 0) > 0) this.#requireOwn(instance);
     return { service: instance.service, id: instance.id };
   }
 

@@ -124,3 +124,9 @@ test.each([
     Member: { Name: 'host1', Addr },
   });
 });
+
+test("a heartbeat with a token for a file's service that has none is refused with the file's name", async () => {
+  const { put } = await startAgent(FILES);
+  const response = await put('check/pass/beat', {}, { 'x-consul-token': 'rct_api.secret' });
+  expect(response).toMatch(/^403 .*api\.yaml.*`token`/);
+});

@@ -5,7 +5,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { IDENTITIES_MAX } from '../../../src/agent/registry/limits.js';
 import type { ServiceDefinition } from '../../../src/agent/registry/service-definition.js';
 import { type Client, connect } from '../../../src/client/index.js';
-import { apiService, fileService, TestRegistry, ttlCheck } from '../../support/agent/registry.js';
+import {
+  apiService,
+  fileService,
+  HOUR_MS,
+  TestRegistry,
+  ttlCheck,
+} from '../../support/agent/registry.js';
 import { errorWith } from '../../support/errors.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
@@ -105,6 +111,40 @@ test("a token cannot change another's instance, or the definition of a file's", 
   expect(results).toEqual(Array(12).fill({ status: 'rejected', reason: errorWith('DENIED') }));
   await Promise.all([...changeHealth('a', owner), ...changeHealth('file', owner)]);
   expect(await agent.list()).toEqual(['mail:UP', 'mail:UP']);
+});
+
+test('a rotated token takes over its instance by registering it again, and a forged one cannot', async () => {
+  const agent = await startAgent();
+  const register = (token: string) =>
+    agent.instances.register(apiService('chat', [ttlCheck('beat')]), agent.caller(token));
+  const report = (token: string) =>
+    agent.instances.report(
+      { service: 'chat', id: 'a', checkId: 'beat' },
+      PASSING,
+      agent.caller(token),
+    );
+  const oldToken = await createToken('chat');
+  await register(oldToken);
+  const options = { service: 'chat', overlapMs: HOUR_MS };
+  const newToken = await admin.admin.access.createToken('chat', options);
+  const forgedToken = newToken.replace(/\..*/, `.${'A'.repeat(43)}`);
+  await expect(register(forgedToken)).rejects.toEqual(errorWith('UNAUTHENTICATED'));
+  await register(newToken);
+  await report(newToken);
+  await expect(report(oldToken)).rejects.toEqual(errorWith('DENIED'));
+  await poll(() => read('chat')).toMatchObject([{ id: 'a', state: 'UP' }]);
+  await poll(() => listSessionFiles(agent)).toHaveLength(2);
+  expect(await agent.list()).toEqual(['chat:UP']);
+});
+
+test('a token that was rotated without an overlap registers its instance again at once', async () => {
+  const agent = await startAgent();
+  await agent.instances.register(apiService('feed'), agent.caller(await createToken('feed')));
+  const rotated = apiService('feed', [], { weight: 7 });
+  await agent.instances.register(rotated, agent.caller(await createToken('feed')));
+  await poll(() => read('feed')).toMatchObject([{ id: 'a', weight: 7 }]);
+  await poll(() => listSessionFiles(agent)).toHaveLength(2);
+  expect(await agent.list()).toEqual(['feed:UP']);
 });
 
 test("maintenance of the host needs an operator's token", async () => {
