@@ -2,7 +2,7 @@
  * Forwards one HTTP request and its response. As in the SDK's dispatcher, an attempt is reported
  * when its response has ended, with the time to the response headers as its latency.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type ClientRequest, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
 import { rewriteLocation, rewriteLocationHeaders } from '../../integrations/http/address.js';
@@ -13,10 +13,16 @@ import {
   IDEMPOTENT_METHODS,
 } from '../../model/error-classification.js';
 import { Call, type CallHandler, type CallOptions } from './call.js';
-import { formatHead, getEndToEndHeaders, getFramingHeader, hasBody } from './headers.js';
+import {
+  flushHeaders,
+  formatHead,
+  getEndToEndHeaders,
+  getFramingHeader,
+  hasBody,
+} from './headers.js';
 import * as limits from './limits.js';
 import { ProxyError, toProxyError } from './proxy-error.js';
-import { RequestBody } from './request-body.js';
+import { forwardTrailers, RequestBody } from './request-body.js';
 import {
   type Endpoint,
   type ExternalTarget,
@@ -24,12 +30,10 @@ import {
   parseTarget,
   type ServiceTarget,
 } from './request-target.js';
-import type { ResponseHead } from './response-parser.js';
 import type { ProxyRuntime } from './runtime.js';
 import type { Selection } from './selection.js';
 import type { SocketPool } from './socket-pool.js';
 import { splice } from './tunnel.js';
-import { UpstreamConnection, type UpstreamHandler } from './upstream-connection.js';
 
 /** The destination of all requests of a fixed port. */
 export interface FixedRoute extends CallOptions {
@@ -38,10 +42,9 @@ export interface FixedRoute extends CallOptions {
 
 const REPLACED_FOR_SERVICE = ['host', HOPS_HEADER];
 const REPLACED_FOR_EXTERNAL = ['host'];
-const NO_BYTES = Buffer.alloc(0);
 const NO_HEADERS: readonly string[] = [];
 
-export class Exchange implements CallHandler, UpstreamHandler {
+export class Exchange implements CallHandler {
   /** True once the connection has switched protocols. */
   isUpgraded = false;
   readonly #runtime: ProxyRuntime;
@@ -54,10 +57,8 @@ export class Exchange implements CallHandler, UpstreamHandler {
   #call: Call | undefined;
   #pool: SocketPool | undefined;
   #cancelConnect: Cancel | undefined;
-  /** The connection of the current attempt, until its response has ended. */
-  #upstream: UpstreamConnection | undefined;
-  #status = 0;
-  #latencyMs = 0;
+  /** The request of the current attempt. Events of any other are ignored. */
+  #upstream: ClientRequest | undefined;
   #upgradedSocket: Socket | undefined;
   #sentAtMs = 0;
   /** The time from which the response timeout counts, and the body bytes read until then. */
@@ -99,11 +100,11 @@ export class Exchange implements CallHandler, UpstreamHandler {
     this.#pool = pool;
     this.#sentAtMs = this.#runtime.time.nowMs();
     const isRetryable = this.#isIdempotent && this.#body === undefined;
-    const connection = pool.take(
+    const socket = pool.take(
       isRetryable ? limits.SOCKET_IDLE_MS : limits.UNRETRYABLE_SOCKET_IDLE_MS,
     );
-    if (connection === undefined) this.#connect(pool.endpoint, limits.CONNECT_TIMEOUT_MS);
-    else this.#send(connection);
+    if (socket === undefined) this.#connect(pool.endpoint, limits.CONNECT_TIMEOUT_MS);
+    else this.#send(socket, true);
   }
 
   /** Responds with the error, or closes the connection if the response has already begun. */
@@ -142,24 +143,39 @@ export class Exchange implements CallHandler, UpstreamHandler {
   #connect(endpoint: Endpoint, timeoutMs: number): void {
     this.#cancelConnect = this.#runtime.dialer.connect(endpoint, timeoutMs, (result) => {
       if (result instanceof ProxyError) return this.#failAttempt(result, 'unsent');
-      this.#send(this.#pool?.adopt(result) ?? new UpstreamConnection(result));
+      this.#pool?.adopt(result);
+      this.#send(result, false);
     });
   }
 
-  #send(upstream: UpstreamConnection): void {
-    const { method, headers } = this.#request;
-    const path = this.#getPath();
+  #send(socket: Socket, isReused: boolean): void {
+    const { bytesRead } = socket;
+    let upstream: ClientRequest;
+    try {
+      upstream = request({
+        method: this.#request.method,
+        path: this.#getPath(),
+        headers: this.#getRequestHeaders() as never,
+        createConnection: () => socket,
+      });
+    } catch (error) {
+      socket.destroy();
+      const message = `the request cannot be forwarded: ${(error as Error).message}`;
+      return this.fail(new ProxyError('bad_request', message));
+    }
+    // Without an `Agent`, Node.js closes the socket after the response unless this is set.
+    upstream.shouldKeepAlive = this.#pool !== undefined;
     this.#upstream = upstream;
-    // The server has validated the rest of the head, but not the instance's base path.
-    if (/[^\x21-\xff]/.test(path))
-      return this.fail(
-        new ProxyError('bad_request', `the path ${JSON.stringify(path)} is invalid`),
-      );
     this.#progressAtMs = this.#runtime.time.nowMs();
-    const framing = headers['transfer-encoding'] === undefined ? 'length' : 'chunked';
-    const body = this.#body === undefined ? 'none' : framing;
-    upstream.send({ method: method!, path, rawHeaders: this.#getRequestHeaders(), body }, this);
-    this.#body?.sendTo(upstream);
+    upstream.on('response', (response) => this.#onResponse(upstream, response));
+    upstream.on('error', (error) => {
+      if (this.#upstream !== upstream || this.#response.headersSent) return;
+      this.#onError(error, isReused && socket.bytesRead === bytesRead);
+    });
+    upstream.on('upgrade', (response, _, head) => this.#onUpgrade(response, socket, head));
+    if (this.#body === undefined) return void upstream.end();
+    upstream.on('continue', () => this.#onContinue());
+    this.#body.sendTo(upstream);
   }
 
   #getPath(): string {
@@ -189,10 +205,10 @@ export class Exchange implements CallHandler, UpstreamHandler {
     this.#response.writeContinue();
   }
 
-  onError(error: NodeJS.ErrnoException, mayBeStale: boolean): void {
+  /** Handles an error before the response. `mayBeStale`: a reused connection returned no byte. */
+  #onError(error: NodeJS.ErrnoException, mayBeStale: boolean): void {
     const isRepeatable =
       this.#isIdempotent &&
-      !this.#response.headersSent &&
       this.#body?.isReplayable !== false &&
       CONNECTION_BROKEN_CODES.includes(error.code ?? '');
     if (isRepeatable && mayBeStale) {
@@ -216,56 +232,53 @@ export class Exchange implements CallHandler, UpstreamHandler {
     this.#body?.detach();
   }
 
-  onDrain(): void {
-    this.#body?.resume();
-  }
-
-  onHead({ status, statusText, rawHeaders, hasLength, hasLocation }: ResponseHead): void {
-    if (status === 100) this.#onContinue();
-    if (status < 200) return;
-    this.#status = status;
-    this.#latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
-    const headers = getEndToEndHeaders(rawHeaders, NO_HEADERS);
-    this.#response.writeHead(
-      status,
-      statusText,
-      hasLocation ? this.#rewriteLocation(headers) : headers,
-    );
-    // Send the headers of a stream before its first chunk. `flushHeaders` corrupts non-ASCII ones.
-    if (!hasLength) this.#response.write(NO_BYTES);
-  }
-
-  onData(chunk: Buffer): void {
+  #onResponse(upstream: ClientRequest, source: IncomingMessage): void {
+    if (this.#upstream !== upstream) return;
     const response = this.#response;
-    if (response.write(chunk)) return;
-    this.#upstream?.socket.pause();
-    if (response.listenerCount('drain') === 0)
-      response.on('drain', () => this.#upstream?.socket.resume());
-  }
-
-  onEnd(lastChunk: Buffer | undefined, rawTrailers: readonly string[]): void {
-    this.#upstream = undefined;
-    this.#body?.discard();
-    this.#call?.report(classifyHttpStatus(this.#status), this.#latencyMs);
-    if (rawTrailers.length > 0) {
-      const names = rawTrailers.filter((_, i) => i % 2 === 0);
-      this.#response.addTrailers(
-        names.map((name, i): [string, string] => [name, rawTrailers[2 * i + 1]!]),
-      );
+    const status = source.statusCode!;
+    const latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
+    try {
+      if (status < 200) throw new Error(`unexpected status ${status}`);
+      // Node.js parses some responses that it refuses to send.
+      response.writeHead(status, source.statusMessage, this.#getResponseHeaders(source));
+    } catch (error) {
+      return this.#failAttempt(toBadResponse(error as Error), 'final');
     }
-    this.#response.end(lastChunk);
+    // The first chunk of a stream may come much later than its headers.
+    if (source.headers['content-length'] === undefined) flushHeaders(response);
+    let lastChunk: Buffer | undefined;
+    source.on('data', (chunk: Buffer) => {
+      // Hold back the last chunk, so that one write sends it and ends the response.
+      if (source.complete && source.readableLength === 0) lastChunk = chunk;
+      if (lastChunk !== undefined || response.write(chunk)) return;
+      source.pause();
+      if (response.listenerCount('drain') === 0) response.on('drain', () => source.resume());
+    });
+    source.on('end', () => {
+      if (this.#upstream !== upstream) return;
+      this.#call?.report(classifyHttpStatus(status), latencyMs);
+      // If the instance responded before it had the whole request, the connection is not reusable.
+      if (upstream.writableFinished) this.#upstream = undefined;
+      forwardTrailers(source, response);
+      response.end(lastChunk);
+    });
+    source.on('error', () => {
+      if (this.#upstream !== upstream) return;
+      this.#failAttempt(new ProxyError('bad_response', 'the response is incomplete'), 'final');
+    });
   }
 
-  #rewriteLocation(rawHeaders: string[]): string[] {
+  #getResponseHeaders({ rawHeaders, headers }: IncomingMessage): string[] {
+    const forwarded = getEndToEndHeaders(rawHeaders, NO_HEADERS);
     const address = this.#pool?.address;
-    if (address === undefined) return rawHeaders;
+    if (address === undefined || headers.location === undefined) return forwarded;
     const path = this.#getPath();
-    return rewriteLocationHeaders(rawHeaders, (url) => rewriteLocation(url, address, path));
+    return rewriteLocationHeaders(forwarded, (url) => rewriteLocation(url, address, path));
   }
 
-  onUpgrade(rawHeaders: readonly string[], socket: Socket, rest: Buffer): void {
+  #onUpgrade({ rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
     const client = this.#request.socket;
-    if (client.destroyed) return void socket.destroy();
+    if (this.#upstream === undefined || client.destroyed) return void socket.destroy();
     if (!this.#wantsUpgrade) {
       socket.destroy();
       return this.#failAttempt(new ProxyError('bad_response', 'unrequested upgrade'), 'final');
@@ -274,8 +287,7 @@ export class Exchange implements CallHandler, UpstreamHandler {
     this.#upgradedSocket = socket;
     this.isUpgraded = true;
     this.#call?.report('ok');
-    client.write(formatHead('HTTP/1.1 101 Switching Protocols', rawHeaders), 'latin1');
-    client.write(rest);
+    client.write(Buffer.concat([formatHead('HTTP/1.1 101 Switching Protocols', rawHeaders), head]));
     splice(client, socket);
   }
 }

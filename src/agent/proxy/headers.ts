@@ -1,5 +1,5 @@
-/** Filters and formats raw header lists, in which names and values alternate. Pure. */
-import type { IncomingMessage } from 'node:http';
+/** Filters and formats raw header lists, in which names and values alternate. */
+import type { IncomingMessage, OutgoingMessage } from 'node:http';
 
 type Message = Pick<IncomingMessage, 'rawHeaders' | 'headers'>;
 
@@ -60,10 +60,15 @@ export function getFramingHeader({ headers }: Message, method: string): string[]
   return isFramed ? [] : ['Content-Length', '0'];
 }
 
-/** Serializes a start line and headers. The result must be written as latin1. */
-export function formatHead(startLine: string, rawHeaders: readonly string[]): string {
-  let head = `${startLine}\r\n`;
-  for (let i = 0; i < rawHeaders.length; i += 2)
-    head += `${rawHeaders[i]}: ${rawHeaders[i + 1]}\r\n`;
-  return `${head}\r\n`;
+const NO_BYTES = Buffer.alloc(0);
+
+/** Sends the headers before the body. Node's `flushHeaders` corrupts those that are not ASCII. */
+export function flushHeaders(message: OutgoingMessage): void {
+  message.write(NO_BYTES);
+}
+
+/** Serializes a start line and headers, for a socket that the HTTP server has released. */
+export function formatHead(startLine: string, rawHeaders: readonly string[]): Buffer {
+  const lines = rawHeaders.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
+  return Buffer.from(`${startLine}\r\n${lines.join('')}\r\n`, 'latin1');
 }

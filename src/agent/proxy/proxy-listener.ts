@@ -226,7 +226,7 @@ export class ProxyListener implements Listener {
       // requests to one instance, so the request is parsed again without the offer.
       const requestLine = `${method} ${url} HTTP/${httpVersion}`;
       const plainHead = formatHead(requestLine, omitHeaders(rawHeaders, ['upgrade']));
-      return this.#serveHttp(socket, Buffer.concat([Buffer.from(plainHead, 'latin1'), head]));
+      return this.#serveHttp(socket, Buffer.concat([plainHead, head]));
     }
     socket.unshift(head);
     const response = new ServerResponse(request);

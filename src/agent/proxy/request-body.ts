@@ -1,14 +1,14 @@
 /** Streams a request body to an instance, and buffers a small one so that it can be sent again. */
-import type { IncomingMessage } from 'node:http';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import { flushHeaders } from './headers.js';
 import { REPLAY_BYTES_MAX } from './limits.js';
-import type { UpstreamConnection } from './upstream-connection.js';
 
 export class RequestBody {
   readonly #source: IncomingMessage;
   /** The chunks that were read so far, or undefined if they are not all buffered. */
   #chunks: Buffer[] | undefined;
   #byteCount = 0;
-  #target: UpstreamConnection | undefined;
+  #target: ClientRequest | undefined;
   #isReading = false;
 
   constructor(source: IncomingMessage, shouldBuffer: boolean) {
@@ -31,20 +31,17 @@ export class RequestBody {
   }
 
   /** Sends the body from its start. Nothing is read before, so a failed connect needs no buffer. */
-  sendTo(target: UpstreamConnection): void {
+  sendTo(target: ClientRequest): void {
     const source = this.#source;
     this.#target = target;
     for (const chunk of this.#chunks ?? []) target.write(chunk);
     if (source.readableEnded) return this.#end();
+    if (source.readableLength === 0) flushHeaders(target);
+    target.on('drain', () => this.#target === target && source.resume());
     if (!this.#isReading)
       source.on('data', (chunk: Buffer) => this.#onData(chunk)).on('end', () => this.#end());
     this.#isReading = true;
     source.resume();
-  }
-
-  /** Continues after the connection has drained. */
-  resume(): void {
-    if (this.#target !== undefined) this.#source.resume();
   }
 
   /** Stops sending until the next `sendTo`. */
@@ -68,6 +65,16 @@ export class RequestBody {
   }
 
   #end(): void {
-    this.#target?.end(this.#source.rawTrailers);
+    forwardTrailers(this.#source, this.#target);
+    this.#target?.end();
   }
+}
+
+export function forwardTrailers(
+  { rawTrailers }: IncomingMessage,
+  target: Pick<ClientRequest, 'addTrailers'> | undefined,
+): void {
+  if (rawTrailers.length === 0) return;
+  const names = rawTrailers.filter((_, i) => i % 2 === 0);
+  target?.addTrailers(names.map((name, i): [string, string] => [name, rawTrailers[2 * i + 1]!]));
 }

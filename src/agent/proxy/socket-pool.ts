@@ -5,14 +5,13 @@ import { getHttpAddress, type HttpAddress } from '../../integrations/http/addres
 import type { Clock } from '../../lib/environment.js';
 import { IDLE_SOCKETS_MAX, SOCKET_IDLE_MS } from './limits.js';
 import type { Endpoint } from './request-target.js';
-import { UpstreamConnection } from './upstream-connection.js';
 
 export class SocketPool {
   readonly address: HttpAddress;
   readonly endpoint: Endpoint;
   readonly #clock: Clock;
-  /** The idle connections, most recently used last. */
-  #idle: { readonly connection: UpstreamConnection; readonly sinceMs: number }[] = [];
+  /** The idle sockets, most recently used last. */
+  #idle: { readonly socket: Socket; readonly sinceMs: number }[] = [];
   isRetired = false;
 
   constructor(instance: Instance, clock: Clock) {
@@ -22,35 +21,35 @@ export class SocketPool {
     this.#clock = clock;
   }
 
-  /** Wraps a new socket in a connection that joins the pool after each complete exchange. */
-  adopt(socket: Socket): UpstreamConnection {
-    return new UpstreamConnection(socket, (connection) => {
-      if (this.isRetired || this.#idle.length >= IDLE_SOCKETS_MAX) connection.destroy();
-      else this.#idle.push({ connection, sinceMs: this.#clock.nowMs() });
+  /** Adds a new socket. The HTTP client emits `free` on it after each complete exchange. */
+  adopt(socket: Socket): void {
+    socket.on('free', () => {
+      if (this.isRetired || this.#idle.length >= IDLE_SOCKETS_MAX) socket.destroy();
+      else this.#idle.push({ socket, sinceMs: this.#clock.nowMs() });
     });
   }
 
-  /** Removes and returns an open connection that has been idle for less than `idleMsMax`. */
-  take(idleMsMax: number): UpstreamConnection | undefined {
+  /** Removes and returns an open socket that has been idle for less than `idleMsMax`. */
+  take(idleMsMax: number): Socket | undefined {
     const minSinceMs = this.#clock.nowMs() - idleMsMax;
     while (this.#idle.length > 0 && this.#idle.at(-1)!.sinceMs > minSinceMs) {
-      const { connection } = this.#idle.pop()!;
-      if (!connection.socket.destroyed) return connection;
+      const { socket } = this.#idle.pop()!;
+      if (socket.writable && socket.readable && socket.readableLength === 0) return socket;
+      socket.destroy();
     }
     return undefined;
   }
 
-  /** Closes the connections that have been idle for too long. */
+  /** Closes the sockets that have been idle for too long. */
   sweep(): void {
     const minSinceMs = this.#clock.nowMs() - SOCKET_IDLE_MS;
-    for (const { connection, sinceMs } of this.#idle)
-      if (sinceMs <= minSinceMs) connection.destroy();
-    this.#idle = this.#idle.filter(({ connection }) => !connection.socket.destroyed);
+    for (const { socket, sinceMs } of this.#idle) if (sinceMs <= minSinceMs) socket.destroy();
+    this.#idle = this.#idle.filter(({ socket }) => !socket.destroyed);
   }
 
-  /** Closes the idle connections now, and the others when their exchanges end. */
+  /** Closes the idle sockets now, and the others when their exchanges end. */
   retire(): void {
     this.isRetired = true;
-    for (const { connection } of this.#idle.splice(0)) connection.destroy();
+    for (const { socket } of this.#idle.splice(0)) socket.destroy();
   }
 }
