@@ -379,6 +379,7 @@ export interface ServiceSummary {
 export interface ServicesResponse {
   readonly services: readonly ServiceSummary[];
   readonly revision: number;
+  /** Empty on the last page. Any page may have fewer services than the limit. */
   readonly nextAfter: string;
 }
 
