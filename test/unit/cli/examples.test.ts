@@ -31,7 +31,7 @@ function extractCommandLines(docFile: string): string[] {
 /** Splits a command line into unquoted words, up to the first shell operator or comment. */
 function splitShellWords(line: string): string[] {
   const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
-  const end = words.findIndex((word) => /^(?:#|\||&&|;|>|<|2>|>\/)/.test(word));
+  const end = words.findIndex((word) => /^(?:#|\||&|;|>|<|2>|>\/)/.test(word));
   const commandWords = end < 0 ? words : words.slice(0, end);
   return commandWords.map((word) => word.replace(/["']/g, ''));
 }
