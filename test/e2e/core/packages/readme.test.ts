@@ -126,7 +126,7 @@ afterAll(async () => {
 
 test('the README contains only the code blocks that this test file runs', () => {
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
-    ['console', 'console', 'js', 'js', 'sh'].sort(),
+    ['console', 'console', 'js', 'js', 'sh', 'sh'].sort(),
   );
   expect(START).toBe('exec node dist/command/main.js dev --demo');
 });
