@@ -43,6 +43,7 @@ import {
 } from './discovery/catalog-operations.js';
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
+import { PollReporter } from './discovery/poll-reporter.js';
 import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
@@ -103,6 +104,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
    */
   #subsetSeed: number | undefined;
   readonly #callStats: CallStatsReporter;
+  readonly #polls: PollReporter;
   readonly #createTimeoutError = (subject: string, cause?: unknown) =>
     waitTimeoutError(subject, this.#context.clientState.disconnectError, cause);
   readonly #onAbort = (): void => void this.close();
@@ -125,6 +127,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
       time,
       sendReport: (report) => connection.sendCallReport(report),
     });
+    this.#polls = new PollReporter({ time, sendReport: (take) => connection.sendPollReport(take) });
     this.#adminRpc = new AdminRpc(this.#context);
     this.admin = createAdminApi(this.#adminRpc, config.namespace);
     this.#registrations = new Registrations({
@@ -241,6 +244,10 @@ export class RollcallClient extends TreeCalls implements api.Client {
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
     return readServices(this.#context, options);
+  }
+
+  reportPoll(service: string, intervalMs: number): void {
+    this.#polls.record(service, intervalMs);
   }
 
   async cachedServices(): Promise<readonly string[]> {
@@ -395,6 +402,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     await this.#registrations.close();
     await diskCacheClosed;
     this.#callStats.close();
+    this.#polls.close();
     await this.#context.connection.close();
     this.#context.clientState.close();
   }

@@ -121,6 +121,7 @@ export interface Messages {
   OverridesRequest: catalog.OverridesRequest;
   OverridesResponse: catalog.OverridesResponse;
   PeerProbe: cluster.PeerProbe;
+  PollInterval: sessions.PollInterval;
   PreviewRegisterResponse: catalog.PreviewRegisterResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;

@@ -180,6 +180,20 @@ export interface StreamRequest {
    * not need to know promptly whether its watches are live.
    */
   readonly bookmarkOnTouch: boolean;
+  /**
+   * Polls that the client has served to clients of its own, as an agent does. Draining instances
+   * wait for them as for clients that poll a member. At most 200 entries, once a second. There is
+   * no response: the member ignores excess reports, invalid entries, and services that do not exist
+   * or that the client may not read.
+   */
+  readonly polls: readonly PollInterval[];
+}
+
+export interface PollInterval {
+  /** Service name. Empty for a poll of all services. */
+  readonly service: string;
+  /** Longest time between two polls by one client, in milliseconds. At most 120000. */
+  readonly intervalMs: number;
 }
 
 export interface StreamOperation {

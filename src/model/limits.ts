@@ -188,6 +188,10 @@ export const EUREKA_PROPAGATION_MS = 17_000;
  * it is released.
  */
 export const POLLER_IDLE_TIMEOUT_MS = 120_000;
+/** Minimum time between an agent's reports of its polling clients. */
+export const POLL_REPORT_MS = 1_000;
+/** Maximum number of services in one poll report. The others wait for the next report. */
+export const POLL_REPORT_ROWS_MAX = 200;
 /**
  * Maximum number of instances in the catalog cache across all services (about 1 KB each when
  * decoded).

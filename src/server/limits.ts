@@ -113,6 +113,8 @@ export const DRAIN_WAIT_MS_MAX = 20_000;
  * second.
  */
 export const POLLED_SERVICES_REPORTED_MAX = 64;
+/** Maximum burst of poll reports on one connection. Delayed reports can arrive together. */
+export const POLL_REPORT_BURST = 8;
 /**
  * A checkpoint is taken after this many entries, or when the byte or time threshold is reached.
  * This bounds log replay at startup to about a second.

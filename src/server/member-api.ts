@@ -394,6 +394,16 @@ export interface CallsReport {
   readonly services: readonly ServiceReport[];
 }
 
+/**
+ * The polls that an agent has served to its own clients. It gets no response, and invalid entries
+ * are ignored.
+ */
+export interface PollsReport {
+  readonly type: 'polls';
+  /** An empty service name stands for all services. */
+  readonly polls: readonly { readonly service: string; readonly intervalMs: number }[];
+}
+
 export interface WatchStart extends RequestBase {
   readonly type: 'watch';
   /** Watch ID that identifies this watch's events. Must be unique on the connection. */
@@ -429,6 +439,7 @@ export type Request =
   | BookmarkOnTouchRequest
   | CheckHeartbeatRequest
   | CallsReport
+  | PollsReport
   | WatchStart
   | WatchEnd;
 

@@ -555,7 +555,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
   const clientDeps = { state, clock, rounds, changes: writeAdmission, countdowns: leading, events };
   const clients = createClientSubsystem(
-    { ...clientDeps, peers, members: core.members },
+    { ...clientDeps, peers, readers: baseParts.readers, members: core.members },
     { ...tuning, boot },
   );
   const { reads, watches, counts, routing, sessions, intake, host, authorizer } = clients;

@@ -33,6 +33,8 @@ const SWEEP_INTERVAL_MS = 60_000;
 const IDLE_MS = 3_600_000;
 /** How long the list of service names is reused, and how long a request for it may take. */
 const NAMES_TTL_MS = 1_000;
+/** The service name under which polls of the whole catalog are reported. */
+const ALL_SERVICES = '';
 
 interface ServiceNames {
   /** The same object until the names change. */
@@ -76,7 +78,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   }
 
   async read(service: string, principal: Principal): Promise<ServiceState> {
-    return readOnce(this.#openService(service, principal));
+    return this.#poll(this.#openService(service, principal), service, principal);
   }
 
   async waitForChange(
@@ -88,7 +90,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   }
 
   async readAll(principal: Principal): Promise<CatalogState> {
-    return readOnce(this.#openCatalog(principal));
+    return this.#poll(this.#openCatalog(principal), ALL_SERVICES, principal);
   }
 
   async waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
@@ -145,6 +147,22 @@ export class AgentCatalog implements CatalogReader<Principal> {
     this.#isClosed = true;
     this.#stopSweeping();
     for (const pool of [this.#services, this.#catalog, this.#authorizers]) pool.close();
+  }
+
+  /**
+   * Reads for a polling client and reports its interval, because it sees a change only at its next
+   * poll. A read that fails, such as one that the client is denied, does not count.
+   */
+  async #poll<State extends { readonly lastChangeRevision: number }>(
+    reader: ViewReader<State>,
+    service: string,
+    { identities }: Principal,
+  ): Promise<State> {
+    const { client, time } = this.#context;
+    const atMs = time.nowMs();
+    const state = await readOnce(reader);
+    client.reportPoll(service, reader.view.recordPoll(identities.join(' '), atMs));
+    return state;
   }
 
   async #fetchNames(): Promise<ServiceNames> {

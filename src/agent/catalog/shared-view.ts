@@ -1,4 +1,6 @@
 /** The base of the views that all local clients share: freshness, failure and listeners. */
+import { POLLERS_PER_SERVICE_MAX } from '../../api/limits.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import type { PooledResource } from './pool.js';
@@ -18,6 +20,8 @@ export abstract class SharedView<State extends object> implements PooledResource
   /** True if the subscription has ended. `restartIfEnded` starts another. */
   protected hasEnded = false;
   readonly #subject: string;
+  /** Time of each polling client's last poll, keyed by its identities. */
+  readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
   #timers: readonly Cancel[] = [];
   #phase: 'starting' | 'fallback' | 'timed-out' = 'starting';
 
@@ -63,6 +67,13 @@ export abstract class SharedView<State extends object> implements PooledResource
     }
     const { staleMs } = this;
     return staleMs === undefined ? this.state : { ...this.state, staleMs };
+  }
+
+  /** Records a poll and returns the time since the same client's previous one, or infinity. */
+  recordPoll(client: string, atMs: number): number {
+    const sinceMs = atMs - (this.#polledAtMs.get(client) ?? Number.NEGATIVE_INFINITY);
+    this.#polledAtMs.set(client, atMs);
+    return sinceMs;
   }
 
   start(): this {

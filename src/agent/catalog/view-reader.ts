@@ -24,7 +24,7 @@ export interface ReaderOptions<State extends object> {
 export class ViewReader<State extends { readonly lastChangeRevision: number }>
   implements ViewSubscription<State>
 {
-  protected readonly view: SharedView<State>;
+  readonly view: SharedView<State>;
   readonly #options: ReaderOptions<State>;
   readonly #grants = new Map<string, Lease<Grant>>();
   readonly #waiters = new Set<() => void>();

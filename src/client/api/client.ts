@@ -185,6 +185,12 @@ export interface Client extends Tree, AsyncDisposable {
    * @internal
    */
   cachedServices(): Promise<readonly string[]>;
+  /**
+   * Reports that a client of this process has polled a service, `intervalMs` after its previous
+   * poll, so that draining instances wait for it. An empty name stands for all services.
+   * @internal
+   */
+  reportPoll(service: string, intervalMs: number): void;
   /** Returns the instances of a service, in registration order. */
   instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
   /**

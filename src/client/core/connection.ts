@@ -168,6 +168,17 @@ export class Connection {
     return canSendReport;
   }
 
+  /**
+   * Sends a poll report if the stream is established and has no backpressure. `takePolls` is called
+   * only then, with a value that identifies the stream.
+   */
+  sendPollReport(takePolls: (stream: object) => readonly wire.PollInterval[]): void {
+    const stream = this.#stream.establishedStream;
+    if (stream === undefined || !this.#stream.canSend) return;
+    const polls = takePolls(stream);
+    if (polls.length > 0) this.#stream.send({ operations: [], polls });
+  }
+
   describe() {
     const session = this.sessionManager.describe(
       this.#time.nowMs(),

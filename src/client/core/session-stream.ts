@@ -118,6 +118,11 @@ export class SessionStream {
     return this.#openStream?.hasReceivedFrame === true;
   }
 
+  /** Identifies the current stream, once the member has responded on it. */
+  get establishedStream(): object | undefined {
+    return this.hasReceivedFrame ? this.#openStream : undefined;
+  }
+
   get canSend(): boolean {
     return this.#openStream?.isBlocked === false;
   }

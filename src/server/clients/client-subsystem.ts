@@ -7,7 +7,13 @@ import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
 import { qualifyPath } from '../../model/namespace.js';
 import type { State } from '../../state/state-machine.js';
-import type { AttachOptions, MemberAddresses, MemberView, Sink } from '../member-api.js';
+import type {
+  AttachOptions,
+  MemberAddresses,
+  MemberView,
+  PollerTracker,
+  Sink,
+} from '../member-api.js';
 import type { Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
 import { canWatch } from '../watches/acl-filter.js';
@@ -23,6 +29,7 @@ import {
   unknownOutcome,
 } from './connection.js';
 import { InstanceCounts } from './instance-counts.js';
+import { PollReports } from './poll-reports.js';
 import { type AccessDenial, ReadAuthorizer } from './read-authorizer.js';
 import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './read-scheduler.js';
 import { RequestAdmission, type RequestAdmissionDeps } from './request-admission.js';
@@ -35,6 +42,7 @@ interface ClientsDeps {
   readonly clock: Clock;
   readonly rounds: ReadIndexRounds;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
+  readonly readers: PollerTracker;
   readonly changes: RequestAdmissionDeps['changes'] & ConnectionTickerDeps['changes'];
   readonly countdowns: SessionTrackerDeps['countdowns'];
   readonly events: {
@@ -78,8 +86,9 @@ export function createClientSubsystem(
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
   const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
+  const polls = new PollReports({ ...deps, authorizer });
   const intake = new RequestAdmission(
-    { ...deps, ...sharedComponents, authzPrecheck, ticker },
+    { ...deps, ...sharedComponents, authzPrecheck, ticker, polls },
     limits,
   );
   return {

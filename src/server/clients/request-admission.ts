@@ -44,6 +44,7 @@ import type { AuthzPrecheck } from './authz-precheck.js';
 import type { CallStatsStore } from './call-stats.js';
 import type { CheckHeartbeatSender } from './check-heartbeats.js';
 import { type ClientConnection, notApplied, type SessionBinding, type Slot } from './connection.js';
+import type { PollReports } from './poll-reports.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { ReadScheduler } from './read-scheduler.js';
 import type { SessionReporter, SessionTracker } from './session-tracking.js';
@@ -67,6 +68,7 @@ export interface RequestAdmissionDeps {
   readonly watches: WatchHub;
   readonly ticker: { onTouchAcked(connection: ClientConnection): void };
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
+  readonly polls: Pick<PollReports, 'record'>;
   readonly authorizer: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
   readonly authzPrecheck: AuthzPrecheck;
 }
@@ -150,6 +152,8 @@ export class RequestAdmission {
           connection.binding,
           request.services,
         );
+      case 'polls':
+        return this.#deps.polls.record(connection, request);
       case 'watch':
         return this.#watch(connection, request);
       case 'unwatch':

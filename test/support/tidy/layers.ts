@@ -353,6 +353,7 @@ export const LAYERS: readonly Layer[] = [
       'codec',
       'catalog',
       'api/cache/cache-entries.ts',
+      'api/limits.ts',
     ],
     types: ['agent', 'api', 'client/index.ts'],
     packages: ['prom-client', 'node:'],
