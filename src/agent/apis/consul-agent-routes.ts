@@ -24,9 +24,11 @@ export function createAgentRoutes(
   const getAddress = createAddressResolver(context);
   const routes = [...AGENT_WRITE_ENDPOINTS, ...AGENT_READ_ENDPOINTS].map((endpoint) => ({
     ...endpoint,
-    handle: (request: CompatRequest) => {
+    handle: async (request: CompatRequest) => {
       rejectNamespace(request);
-      const agent = new Agent(machine, request, { managedInstances: instances });
+      // Only the list of checks names the node, so no other route waits for the address.
+      const address = endpoint.path === '/v1/agent/checks' ? await getAddress() : machine.address;
+      const agent = new Agent({ ...machine, address }, request, { managedInstances: instances });
       return endpoint.handle(request, agent, { time, probeContext: 'local' });
     },
   }));
@@ -35,7 +37,9 @@ export function createAgentRoutes(
     path,
     handle: async (request: CompatRequest) => {
       const address = await getAddress();
-      const self = { name: settings.host, address, port: 0, isServer: false, isReachable: true };
+      // Clients compare the node name with that of the catalog, which names a node by its address.
+      const name = path === '/v1/agent/host' ? settings.host : address;
+      const self = { name, address, port: 0, isServer: false, isReachable: true };
       return handler(request, { self, members: [self], version: VERSION, isLeader: false }, time);
     },
   }));

@@ -50,10 +50,9 @@ const listServices: Handler = async ({ query }, agent, { time }) => {
 const listChecks: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, CHECK_SELECTORS);
   const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
-  const { isLocal, host, address } = agent.machine;
   const checks = [
     ...instances.flatMap(toAgentChecks),
-    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(isLocal ? host : address, reason)]),
+    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(agent.machine.address, reason)]),
   ];
   const body = await encodeInSlices(
     serializeMap(checks, filter, ({ CheckID }) => CheckID),
