@@ -50,14 +50,18 @@ export class ReportedChecks {
     this.#removedIds.delete(id);
   }
 
-  /** Validates and records a result. Returns the result that is now in force for its check. */
-  record(input: CheckInput): CheckReport | RollcallError {
+  /**
+   * Validates and records a result. Returns the result that is now in force for its check. A change
+   * of the output alone is ignored, unless `compareOutput` is set.
+   */
+  record(input: CheckInput, { compareOutput = false } = {}): CheckReport | RollcallError {
     const previous = this.#desired.get(input.id);
     const check = parseCheck(input, previous?.kind);
     if (check instanceof RollcallError) return check;
     const error = previous === undefined ? validateChecks([...this.all, check]) : undefined;
     if (error !== undefined) return error;
-    if (previous?.status === check.status && previous.kind === check.kind) return previous;
+    const isSame = previous?.status === check.status && previous.kind === check.kind;
+    if (isSame && (!compareOutput || previous.output === check.output)) return previous;
     this.#desired.set(check.id, check);
     this.#removedIds.delete(check.id);
     return check;

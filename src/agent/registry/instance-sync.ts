@@ -211,7 +211,7 @@ export class InstanceSync {
       const isFull = this.#sentCheckIds.size >= CHECKS_PER_INSTANCE_MAX;
       if (isFull && !this.#sentCheckIds.has(check.id)) await removeObsoleteChecks();
       this.#sentCheckIds.add(check.id);
-      await registration.reportCheck(check, options);
+      await registration.setCheck(check, options);
     }
     await removeObsoleteChecks();
     if (!isDeepStrictEqual(confirmed?.spec, spec)) {

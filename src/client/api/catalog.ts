@@ -164,6 +164,13 @@ export interface Registration extends AsyncDisposable {
    */
   reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
   /**
+   * Like `reportCheck`, but also writes a change of the output alone. It is for a caller that
+   * registers a check before its first result, and itself drops the results that change nothing.
+   *
+   * @internal
+   */
+  setCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
+  /**
    * Removes a check that was reported earlier, and resolves with the updated instance. An unknown
    * ID changes nothing. A periodic check adds itself again with its next result.
    */

@@ -187,10 +187,22 @@ export class ServiceRegistration implements api.Registration {
     return this.setState(state === 'STARTING' ? 'UP' : state, options);
   }
 
-  async reportCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
+  reportCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
+    return this.#recordCheck(update, options, false);
+  }
+
+  setCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
+    return this.#recordCheck(update, options, true);
+  }
+
+  async #recordCheck(
+    update: api.CheckUpdate,
+    options: api.CallOptions,
+    compareOutput: boolean,
+  ): Promise<Instance> {
     checkCheckFields(update);
     const { checks } = this.#claim;
-    const check = checks.record(update);
+    const check = checks.record(update, { compareOutput });
     if (check instanceof RollcallError) throw check;
     return this.#commit(this.#createCheckWriter(check.id), options, () => checks.revert(check));
   }
