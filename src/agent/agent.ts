@@ -9,6 +9,8 @@ import { type ClientOptions, connect } from '../client/index.js';
 import type { Logger } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { RollcallError } from '../model/errors.js';
+import { formatAgentLabel } from '../model/session.js';
+import { listenOnAll } from '../rpc/tcp-listener.js';
 import { AgentCatalog } from './catalog/agent-catalog.js';
 import { type ConfigError, loadConfig } from './config/load-config.js';
 import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
@@ -62,6 +64,7 @@ export class Agent {
    * opened or the service directory cannot be read.
    */
   static async start(options: AgentOptions): Promise<Agent> {
+    await checkPrerequisites(options);
     const context = createContext(options);
     const registry = await startRegistry(context).catch(async (error) => {
       await context.client.close();
@@ -95,10 +98,21 @@ export class Agent {
     });
   }
 
-  /** Drains and deregisters all instances. The local APIs and the proxy go on serving. */
+  /**
+   * Drains and deregisters all instances. The local APIs and the proxy go on serving. Rejects with
+   * UNAVAILABLE if the cluster is down; the instances then time out.
+   */
   leave(): Promise<void> {
     this.#notReadyReason = 'the agent has left the cluster';
-    return this.#serialize(() => this.#registry.leave());
+    return this.#serialize(async () => {
+      await this.#registry.leave();
+      // The SDK closes a registration without an error even if it cannot reach the cluster.
+      const status = await this.#context.client.status().catch(() => undefined);
+      if (status?.hasQuorum) return;
+      const text =
+        'the cluster is unreachable or has no quorum, so the instances of this host may stay registered until their sessions time out';
+      throw new RollcallError('UNAVAILABLE', text);
+    });
   }
 
   /** Stops the agent. Its instances stay registered until their sessions time out. */
@@ -131,9 +145,7 @@ export class Agent {
 
   async #applyInitialConfig(): Promise<void> {
     const { services, fixedPorts, errors } = await this.#loadConfig();
-    // Starting without the directory would deregister every service of the host.
-    const directoryError = errors.find(({ file }) => file === this.#context.settings.servicesDir);
-    if (directoryError) throw new Error(`${directoryError.file}: ${directoryError.message}`);
+    requireDirectory(errors, this.#context.settings);
     const invalidFiles = errors.map(({ file }) => file);
     await applyAll([() => this.#registry.prepare(services, invalidFiles)]);
     // Add the ports one at a time, so that one that is in use does not close the others.
@@ -168,14 +180,40 @@ export class Agent {
     };
     for (const name of AGENT_LISTENERS) {
       if (ports[name] === undefined) continue;
-      const listener = await starters[name](`127.0.0.1:${ports[name]}`).catch((cause: Error) => {
-        const text = `cannot open the ${name} port ${ports[name]}: ${cause.message}; set --${name}-port to another port, or to off`;
-        throw new Error(text, { cause });
-      });
+      const listener = await openPort(name, ports[name], starters[name]);
       this.#listeners.push(listener);
       this.addresses[name] = listener.address;
     }
   }
+}
+
+/**
+ * Fails before any session is resumed. Otherwise an agent in a crash loop would keep its instances
+ * registered without checking them.
+ */
+async function checkPrerequisites({ settings, ports }: AgentOptions): Promise<void> {
+  if (settings.servicesDir !== undefined)
+    requireDirectory((await loadConfig(settings.servicesDir, settings)).errors, settings);
+  const bind = (listen: string) => listenOnAll(listen, (socket) => socket.destroy());
+  for (const name of AGENT_LISTENERS)
+    if (ports[name] !== undefined) (await openPort(name, ports[name], bind)).close();
+}
+
+/** Throws if the directory is unreadable, because all its services would be deregistered. */
+function requireDirectory(errors: readonly ConfigError[], { servicesDir }: AgentSettings): void {
+  const error = errors.find(({ file }) => file === servicesDir);
+  if (error !== undefined) throw new Error(`${error.file}: ${error.message}`);
+}
+
+function openPort<Result>(
+  name: AgentListenerName,
+  port: number,
+  open: (listen: string) => Promise<Result>,
+): Promise<Result> {
+  return open(`127.0.0.1:${port}`).catch((cause: Error) => {
+    const text = `cannot open the ${name} port ${port}: ${cause.message}; set --${name}-port to another port, or to off`;
+    throw new Error(text, { cause });
+  });
 }
 
 function createContext({ settings, endpoints, clientOptions, logger }: AgentOptions): AgentContext {
@@ -187,7 +225,11 @@ function createContext({ settings, endpoints, clientOptions, logger }: AgentOpti
     error: (fields: object, message: string) =>
       logger.error({ event: 'agent.client', ...fields }, message),
   };
-  const defaults = { label: `agent ${settings.host}`, logger: clientLogger, ...clientOptions };
+  const defaults = {
+    label: formatAgentLabel(settings.host),
+    logger: clientLogger,
+    ...clientOptions,
+  };
   const tls = defaults.tls ?? findTls();
   // A local client must not gain the permissions of the agent's certificate.
   const tlsWithoutCertificate = tls && { ca: tls.ca, serverName: tls.serverName };

@@ -1,5 +1,8 @@
 /** Tests the process of `rollcall agent`: startup, reload, restart and leave. */
-import { rmSync } from 'node:fs';
+
+import { once } from 'node:events';
+import { readdirSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { AgentProcess } from '../../support/agent-process.js';
@@ -100,4 +103,34 @@ test('an agent that starts while the cluster is down serves its cache', async ()
   const response = await lookUp();
   expect(await response.json()).toMatchObject(expected);
   expect(response.headers.has('age')).toBe(true);
+});
+
+test('leave fails while the cluster is down, because the instances stay registered', async () => {
+  const { cluster, agent, listPorts } = await setUp();
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  await cluster.killAll();
+  expect(await agent.control('leave')).toMatchObject({ code: 1, err: mentioning('time out') });
+});
+
+test('an agent that cannot open a port changes no registration', async () => {
+  const { agent, listPorts } = await setUp();
+  await agent.start();
+  await expect.poll(listPorts).toEqual([8000]);
+  await agent.stop('SIGKILL');
+  const occupant = createServer().listen(agent.ports.http, '127.0.0.1');
+  onTestFinished(() => void occupant.close());
+  await once(occupant, 'listening');
+  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  const readState = () => readdirSync(join(agent.dataDir, 'registry', 'instances'));
+  const state = readState();
+
+  const flags = ['--services', agent.servicesDir, '--data-dir', agent.dataDir, '--name', 'host1'];
+  const ports = Object.entries(agent.ports).flatMap(([name, port]) => [
+    `--${name}-port`,
+    `${port}`,
+  ]);
+  const result = await agent.cli.run('agent', ...flags, ...ports);
+  expect(result).toMatchObject({ code: 1, err: mentioning('--http-port') });
+  expect([readState(), await listPorts()]).toEqual([state, [8000]]);
 });

@@ -324,7 +324,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'agent/shared-discovery.ts', imports: [], types: ['client/index.ts'] },
   {
     folder: 'agent',
-    imports: ['model', 'lib/time', 'client'],
+    imports: ['model', 'lib/time', 'rpc/tcp-listener.ts', 'client'],
     types: ['api', 'protocols/consul/machines.ts'],
     packages: ['prom-client', 'node:'],
   },
