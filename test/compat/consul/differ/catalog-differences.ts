@@ -226,7 +226,8 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
   {
     topic: '`serfHealth`',
     consul: 'Each agent has this check, which fails when its machine is unreachable.',
-    rollcall: 'There is no agent. A service needs a check of its own to be found dead.',
+    rollcall:
+      'There is no such check. Without [`rollcall agent`](../guides/agent.md), a service needs a check of its own to be found dead.',
     example: [register(TTL_CHECK), GET_HEALTH],
     covers: ({ field, found }) => field.endsWith('.serfHealth') && found === undefined,
   },
