@@ -25,8 +25,8 @@ const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
 const PORT = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(PORT_MAX));
 
 const SERVICE_DATA = v.object({
-  /** The Consul service ID, which is unique only per machine. */
-  id: v.string(),
+  /** The Consul service ID, which is unique only per machine. An empty one marks a node's check. */
+  id: v.pipe(v.string(), v.nonEmpty()),
   tags: v.pipe(v.array(v.string()), v.readonly()),
   /** Names of the catalog tags that were sent as `Meta`. */
   meta: v.pipe(v.array(v.string()), v.readonly()),

@@ -132,6 +132,14 @@ test('Consul responses keep their field types when a service has a malformed ins
     expect(await parse(checksBody(catalog, query, systemTime))).toHaveLength(3);
   }));
 
+test('the checks of an instance with an empty Consul service ID are not listed as node checks', async () => {
+  const protocolData = { protocol: 'consul', json: '{"id":"","tags":[],"meta":[]}' } as const;
+  const malformed = { ...VALID_INSTANCE, extension: { ...EMPTY_EXTENSION, protocolData } };
+  const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
+  const body = checksBody(makeCatalog([malformed]), { ...selection, state: 'any' }, systemTime);
+  expect(await parse(body)).toMatchObject([{ ServiceID: VALID_INSTANCE.id }]);
+});
+
 test('Eureka responses keep their field types when a service has a malformed instance', () =>
   checkWithMalformedInstance(async (instances) => {
     const catalog = { ...makeCatalog(instances), splits: new Map() };
