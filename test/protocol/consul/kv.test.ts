@@ -170,10 +170,13 @@ describe('concurrent clients', () => {
   });
 
   test('concurrent deletes leave no parent nodes behind', async () => {
-    const keys = range(10).map((i) => `jobs/${i % 2}/${i}`);
-    await Promise.all(keys.map((key) => kv.put(key)));
-    await Promise.all(keys.map((key) => kv.delete(key)));
-    expect(await countRootChildren()).toBe(0);
+    // A binary tree, so that two requests race for the last child at every level.
+    const keys = range(16).map((i) => [...i.toString(2).padStart(4, '0')].join('/'));
+    for (const _ of range(5)) {
+      await Promise.all(keys.map((key) => kv.put(key)));
+      await Promise.all(keys.map((key) => kv.delete(key)));
+      expect(await countRootChildren()).toBe(0);
+    }
   });
 
   test('a listing of many pages shows one revision while transactions change it', async () => {

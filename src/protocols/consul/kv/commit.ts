@@ -191,12 +191,17 @@ function mayPrune(context: KvContext, path: string): boolean {
 async function pruneParents(context: KvContext, deleted: ReadonlySet<string>): Promise<void> {
   const paths = [...new Set([...deleted].flatMap(listAncestors))];
   const noChanges = { deleted: new Set<string>(), written: new Map<string, Uint8Array>() };
+  const prune = async (): Promise<boolean> => {
+    const nodes = new Map((await readParents(context, paths)).map((node) => [node.path, node]));
+    const plan = planChanges(noChanges, nodes, (path) => mayPrune(context, path));
+    if (plan.operations.length === 0) return false;
+    await submit(context, plan);
+    return true;
+  };
   try {
-    await retryConflicts(async () => {
-      const nodes = new Map((await readParents(context, paths)).map((node) => [node.path, node]));
-      const plan = planChanges(noChanges, nodes, (path) => mayPrune(context, path));
-      if (plan.operations.length > 0) await submit(context, plan);
-    });
+    // Concurrent requests that prune siblings have the same race one level up. Each pass removes at
+    // least one of the paths.
+    for (let pass = 0; pass < paths.length; pass++) if (!(await retryConflicts(prune))) break;
   } catch (error) {
     if (!isRollcallError(error)) throw error;
   }
