@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { gunzipSync } from 'node:zlib';
-import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { createCacheDir } from '../../support/client/disk-cache-setup.js';
@@ -30,7 +30,7 @@ for (const level of ['debug', 'info', 'warn', 'error'] as const)
 const fixture = new HealthFixture();
 let revisionBefore: number;
 
-beforeAll(async () => {
+beforeEach(async () => {
   revisionBefore = (await fixture.client.create('/before')).revision;
   const { status } = await fixture.request('consul', '/v1/agent/service/register', {
     Name: 'web',

@@ -1,5 +1,5 @@
 /** Starts one member with every listener, for tests of how health reaches clients. */
-import { afterAll, beforeAll, vi } from 'vitest';
+import { beforeEach, onTestFinished, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
@@ -20,16 +20,19 @@ export class HealthFixture {
   harness!: Harness;
   client!: Client;
 
-  /** Starts the member before the tests of the current file, and stops it after them. */
+  /**
+   * Starts a new member for each test of the current file. Tests count log entries, and the sessions
+   * of an earlier test would end at an unknown time.
+   */
   constructor() {
-    beforeAll(async () => {
+    beforeEach(async () => {
       const extraListeners = Object.values(LISTENERS);
       this.harness = await Harness.start({ extraListeners, checkNetworks: '127.0.0.1' });
       this.client = connect(this.harness.address);
-    });
-    afterAll(async () => {
-      await this.client.close();
-      await this.harness.stop();
+      onTestFinished(async () => {
+        await this.client.close();
+        await this.harness.stop();
+      });
     });
   }
 
