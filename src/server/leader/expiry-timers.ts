@@ -11,7 +11,12 @@
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
 import type { SessionId } from '../../model/id-types.js';
-import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
+import {
+  MASS_DISCONNECT_SESSIONS_MIN,
+  MASS_DISCONNECT_SHARE,
+  MASS_RECONNECT_QUIET_MS,
+  MASS_RECONNECT_SESSIONS_MIN,
+} from '../../model/limits.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { OwnerReview } from '../../state/rbac/revocation.js';
@@ -50,6 +55,8 @@ interface ExpiryTimer extends WheelTimer {
    * Members report a disconnect repeatedly, and it must be counted only once.
    */
   droppedEpoch: number;
+  /** The wheel's count of attachments at the session's last touch. */
+  attachCountAtTouch: number;
 }
 
 /** A session whose timeout or disconnect grace period has elapsed. */
@@ -83,9 +90,15 @@ export class SessionExpiryWheel {
    */
   #longestTimeoutMs = 0;
   #graceSuspendedUntil = 0;
+  /** Number of times that a session has attached to a new connection in this term. */
+  #attachCount = 0;
+  /** Time at which a session was last attached or opened. */
+  #lastStartTime = 0;
 
   constructor(tickMs: number) {
-    this.#wheel = new TimerWheel(tickMs, (timer) => Math.min(timer.deadline, timer.graceDeadline));
+    this.#wheel = new TimerWheel(tickMs, (timer) =>
+      Math.min(this.#getExpiryTime(timer), timer.graceDeadline),
+    );
   }
 
   get count(): number {
@@ -121,7 +134,7 @@ export class SessionExpiryWheel {
    * about to be proposed.
    */
   isOverdue(session: SessionId): boolean {
-    return this.isSilent(session) && this.#timers.get(session)!.deadline <= this.now;
+    return this.isSilent(session) && this.#getExpiryTime(this.#timers.get(session)!) <= this.now;
   }
 
   get isGraceSuspended(): boolean {
@@ -146,12 +159,22 @@ export class SessionExpiryWheel {
    * leader.
    */
   start(session: TimedSession): void {
-    this.end(session.id);
     const { epoch, timeoutMs, graceMs } = session;
+    if ((this.#timers.get(session.id)?.epoch ?? epoch) !== epoch) this.#attachCount++;
+    this.#lastStartTime = this.now;
+    this.end(session.id);
     const graceDeadline = session.detached && graceMs > 0 ? this.now + graceMs : Infinity;
     const deadline = this.now + timeoutMs;
     const state = { session: session.id, slot: 0, isExpiring: false, droppedEpoch: 0 };
-    const timer = { epoch, timeoutMs, graceMs, deadline, graceDeadline, ...state };
+    const timer = {
+      epoch,
+      timeoutMs,
+      graceMs,
+      deadline,
+      graceDeadline,
+      attachCountAtTouch: this.#attachCount,
+      ...state,
+    };
     this.#timers.set(session.id, timer);
     if (graceDeadline !== Infinity) this.#closed.add(session.id);
     if (graceMs > 0) {
@@ -181,6 +204,7 @@ export class SessionExpiryWheel {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.isExpiring || timer.epoch !== epoch) return false;
     timer.deadline = this.now + timer.timeoutMs;
+    timer.attachCountAtTouch = this.#attachCount;
     return true;
   }
 
@@ -244,8 +268,19 @@ export class SessionExpiryWheel {
     return true;
   }
 
+  /**
+   * Returns when the session times out. The members accept only so many connections per second, so
+   * during a mass reconnect, the deadline is postponed while clients keep arriving, by at most one
+   * more timeout.
+   */
+  #getExpiryTime({ deadline, timeoutMs, attachCountAtTouch }: ExpiryTimer): number {
+    if (this.#attachCount - attachCountAtTouch < MASS_RECONNECT_SESSIONS_MIN) return deadline;
+    const quietTime = this.#lastStartTime + MASS_RECONNECT_QUIET_MS;
+    return Math.min(Math.max(deadline, quietTime), deadline + timeoutMs);
+  }
+
   #getExpiryCause(timer: ExpiryTimer): 'expiry' | 'grace' | undefined {
-    if (timer.deadline <= this.now) return 'expiry';
+    if (this.#getExpiryTime(timer) <= this.now) return 'expiry';
     return timer.graceDeadline <= this.now ? 'grace' : undefined;
   }
 

@@ -414,3 +414,47 @@ describe('expiry timers under random operations', () => {
     );
   });
 });
+
+describe('mass reconnect', () => {
+  const WAITING = 1;
+
+  /** Attaches `count` other sessions to new connections, and keeps them from expiring. */
+  function attachOthers(clocks: SessionExpiryWheel, count: number, epoch: number): void {
+    for (let id = 2; id < count + 2; id++)
+      clocks.start(sessionView(id, { epoch, timeoutMs: 60_000 }));
+  }
+
+  /** Returns when the waiting session expires, if other sessions keep attaching until `busyMs`. */
+  function findExpiryTime(clocks: SessionExpiryWheel, busyMs: number): number {
+    for (let ms = TICK_MS; ms <= 10_000; ms += TICK_MS) {
+      if (advanceAndCollectDue(clocks, TICK_MS).some(({ session }) => session === WAITING))
+        return ms;
+      if (ms <= busyMs) attachOthers(clocks, 1, 2 + ms);
+    }
+    throw new Error('the session never expired');
+  }
+
+  it.each([
+    ['until a second after the last attach', 500, 2_500, 3_500],
+    ['by at most one more timeout', 500, 9_000, 4_000],
+    ['not at all if the reconnect has ended', 500, 0, 2_000],
+    ['not at all for few attaches', 400, 2_500, 2_000],
+  ])('the expiry of a silent session is postponed %s', (_, count, busyMs, expiryMs) => {
+    const clocks = clocksWithSessions(count + 1);
+    attachOthers(clocks, count, 2);
+    expect(findExpiryTime(clocks, busyMs)).toBe(expiryMs);
+  });
+
+  it('a session that sent a heartbeat after the attaches expires on time', () => {
+    const clocks = clocksWithSessions(501);
+    attachOthers(clocks, 500, 2);
+    clocks.touch(sid(WAITING), 1);
+    expect(findExpiryTime(clocks, 9_000)).toBe(2_000);
+  });
+
+  it('new sessions do not postpone an expiry', () => {
+    const clocks = clocksWithSessions(1);
+    attachOthers(clocks, 1_000, 1);
+    expect(findExpiryTime(clocks, 9_000)).toBe(2_000);
+  });
+});
