@@ -230,11 +230,11 @@ export class InstanceTable {
     void this.#changeEntry(entry, () => {
       if (!isCurrent()) return;
       const { spec, file } = entry.record;
-      const remedy = file === undefined ? 'register it again' : 'reload the agent';
+      const hint = file === undefined ? 'register it again' : 'reload the agent';
       this.#deps.metrics.removals.inc({ reason });
       this.#deps.context.logger.warn(
         { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },
-        `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${remedy}`,
+        `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${hint}`,
       );
       void this.discard(entry);
     });

@@ -127,7 +127,7 @@ export class ResumableSession {
     const connection = this.#connection;
     await connection?.close();
     if (connection?.isDetached === false) {
-      // The secret of a closed session is harmless: it opens a new one.
+      // A failed delete is safe, because resuming a closed session opens a new one.
       await this.#save(undefined).catch((error: unknown) =>
         this.#deps.log.warn({ error }, 'failed to delete the stored session'),
       );
