@@ -82,8 +82,8 @@ const STANDBY_DEFERRALS_MAX = 12;
  */
 const TEMPORARY_STANDBY_MS = 3 * STANDBY_JITTER_MS;
 /**
- * How long such a client waits after a failover before it dials a standby. Meanwhile the members
- * accept the other clients of the failed member, whose sessions expire unless they attach in time.
+ * How long the members may need after a failover to accept all clients of the failed member.
+ * Meanwhile a pending dial does not time out, and a client without a permanent standby dials none.
  */
 const RECONNECT_WINDOW_MS = 10_000;
 
@@ -143,6 +143,8 @@ export class MemberConnections {
   #standby: MemberLink | undefined;
   /** The channel on which a health probe is in flight. */
   #probedChannel: Channel | undefined;
+  /** End of the reconnect window that began when the last working connection was lost. */
+  #reconnectUntilMs = Number.NEGATIVE_INFINITY;
   #flaps = 0;
   #notBeforeMs = 0;
   lastError: RollcallError | undefined;
@@ -197,10 +199,27 @@ export class MemberConnections {
     if (this.#standbyDueMs > nowMs + URGENT_STANDBY_JITTER_MS)
       this.#scheduleStandby(nowMs, URGENT_STANDBY_JITTER_MS);
     this.#isStandbyUrgent = true;
+    if (this.#standby === undefined) this.#ensureStandby();
+    else this.#expireStandbyDial(nowMs);
+  }
+
+  #expireStandbyDial(nowMs: number): void {
     const standbyLink = this.#standby;
-    if (standbyLink === undefined) this.#ensureStandby();
-    else if (!standbyLink.isConnected && nowMs - standbyLink.sinceMs >= this.connectTimeoutMs)
+    if (standbyLink?.isConnected === false && nowMs - standbyLink.sinceMs >= this.connectTimeoutMs)
       this.discardStandby('timed out while connecting');
+  }
+
+  /**
+   * Called while the active dial is past the connect timeout. Returns true if it should continue.
+   * After a member has failed, the dial may be in an accept queue behind thousands of others. If all
+   * of them dialed again, the members would only ever accept abandoned connections. The hedged dial
+   * still times out, so that an unreachable member does not keep the client from the others.
+   */
+  extendDial(nowMs: number): boolean {
+    const canHedge = this.#options.endpoints.all.length > 2;
+    if (nowMs >= this.#reconnectUntilMs || !canHedge) return false;
+    this.#expireStandbyDial(nowMs);
+    return true;
   }
 
   /** Discards the standby connection because it is not a usable failover target. */
@@ -321,8 +340,9 @@ export class MemberConnections {
     if (link.firstResponseAtMs !== undefined) {
       this.cluster.recordContact(nowMs);
       this.#wantStandbyTemporarily(nowMs);
+      this.#reconnectUntilMs = nowMs + RECONNECT_WINDOW_MS;
       if (this.#standbyWantedUntilMs !== Number.POSITIVE_INFINITY)
-        this.#scheduleStandby(nowMs + RECONNECT_WINDOW_MS);
+        this.#scheduleStandby(this.#reconnectUntilMs);
     }
     this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
     this.#countFlap(link, nowMs);

@@ -195,6 +195,7 @@ export class SessionStream {
       : this.#links.connectTimeoutMs;
     if (openStream.silenceMs >= limitMs) {
       if (isConnected) this.#silenceTimeout.lastExpiredAtMs = nowMs;
+      else if (this.#links.extendDial(nowMs)) return;
       this.#abandonUnresponsive(openStream);
     } else if (isConnected) {
       const isSilent = (standbyLatencyMs: number): boolean =>

@@ -51,6 +51,11 @@ const PENDING_TOUCHES_MAX = 16;
  * killed process has at least nine tenths of it to restart.
  */
 const RESUMABLE_TOUCHES_PER_TIMEOUT = 10;
+/**
+ * When a session that relies on TCP keepalive repeats an unacknowledged heartbeat. A member reports
+ * a heartbeat to the leader for 4 s, so earlier retries would only add load to a slow cluster.
+ */
+const TOUCH_RETRY_MS = 3_000;
 
 /**
  * Tracks a session's state by the client's own clock. The session is CONNECTED while its heartbeats
@@ -96,13 +101,20 @@ export class SessionStateTracker {
 
   /**
    * Heartbeat interval: one third of the session timeout or the grace period, whichever is shorter.
-   * A session that relies on TCP keepalive ignores the grace period while its heartbeats are
-   * acknowledged.
+   * A session that relies on TCP keepalive ignores the grace period.
    */
   get touchIntervalMs(): number {
-    const ignoresGrace = reliesOnTcpKeepalive(this.timing) && this.#pendingTouches.length === 0;
-    const touchCount = this.timing.isResumable === true ? RESUMABLE_TOUCHES_PER_TIMEOUT : 3;
-    return (ignoresGrace ? this.timing.timeoutMs : this.#shortestTimeoutMs) / touchCount;
+    if (!reliesOnTcpKeepalive(this.timing)) return this.#shortestIntervalMs;
+    const intervalMs = this.timing.timeoutMs / this.#touchesPerTimeout;
+    return this.#pendingTouches.length === 0 ? intervalMs : Math.min(intervalMs, TOUCH_RETRY_MS);
+  }
+
+  get #shortestIntervalMs(): number {
+    return this.#shortestTimeoutMs / this.#touchesPerTimeout;
+  }
+
+  get #touchesPerTimeout(): number {
+    return this.timing.isResumable === true ? RESUMABLE_TOUCHES_PER_TIMEOUT : 3;
   }
 
   get touchDueMs(): number {
@@ -125,7 +137,7 @@ export class SessionStateTracker {
     const [touch] = this.#pendingTouches;
     return touch === undefined
       ? Number.POSITIVE_INFINITY
-      : touch.sentAtMs + this.touchIntervalMs / 2;
+      : touch.sentAtMs + this.#shortestIntervalMs / 2;
   }
 
   /** Records that a heartbeat (touch) is being sent and returns its sequence number. */

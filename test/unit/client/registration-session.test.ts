@@ -164,3 +164,37 @@ describe('the standby connection', () => {
     expect(countConnections()).toBe(1);
   });
 });
+
+describe('failover to members with a long accept queue', () => {
+  async function crashActiveMember() {
+    const fixture = setUp({ session: REGISTRATIONS, endpoints: [A, B, 'c:1'] });
+    const { cluster, connection, time } = fixture;
+    new TreeWatch(connection.watches, '/services/s/i', {});
+    await time.advance(100);
+    const failedMember = cluster.activeMember!;
+    const others = [...cluster.members.values()].filter((member) => member !== failedMember);
+    for (const member of others) member.isHung = true;
+    failedMember.crash();
+    await time.advance(200);
+    const dialed = others.find(({ channels }) => channels.size > 0)!;
+    return { ...fixture, dialed, other: others.find((member) => member !== dialed)! };
+  }
+
+  test('a client keeps its place in the queue beyond the connect timeout', async () => {
+    const { cluster, time, dialed } = await crashActiveMember();
+    const [channel] = dialed.channels;
+    await time.advance(7_000);
+    dialed.isHung = false;
+    await time.advance(10);
+    expect(cluster.activeMember).toBe(dialed);
+    expect([...dialed.channels]).toEqual([channel]);
+  });
+
+  test('a member that never accepts does not keep the client from the others', async () => {
+    const { cluster, time, other } = await crashActiveMember();
+    await time.advance(3_000);
+    other.isHung = false;
+    await time.advance(3_000);
+    expect(cluster.activeMember).toBe(other);
+  });
+});
