@@ -1,6 +1,6 @@
 /**
- * A minimal gRPC client for load generators: one streaming call on its own TCP connection. It
- * implements only the HTTP/2 that such a call needs, and does not decode headers or messages. A
+ * A minimal gRPC client for load generators: one streaming call at a time on its own TCP
+ * connection. It implements only the HTTP/2 that such a call needs, and does not decode headers or messages. A
  * process can therefore run thousands of them on the cores that it shares with the members.
  */
 import { connect } from 'node:net';
@@ -12,7 +12,8 @@ const SETTINGS_INITIAL_WINDOW_SIZE = 4;
 const FRAME_HEADER_BYTES = 9;
 const FRAME_BYTES_MAX = 16_384;
 const MESSAGE_HEADER_BYTES = 5;
-const [CONNECTION_ID, STREAM_ID] = [0, 1];
+const CONNECTION_ID = 0;
+const CANCEL = Buffer.from([0, 0, 0, 8]);
 const DEFAULT_WINDOW_BYTES = 65_535;
 const RECEIVE_WINDOW_BYTES = 16 * 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
@@ -28,33 +29,41 @@ export class GrpcStream {
   #partialMessage = EMPTY;
   /** Request bytes that wait for the server's flow-control windows. */
   #unsent = EMPTY;
-  #sendWindows = [DEFAULT_WINDOW_BYTES, DEFAULT_WINDOW_BYTES];
+  #streamId = 1;
+  #connectionWindow = DEFAULT_WINDOW_BYTES;
+  #streamWindow = DEFAULT_WINDOW_BYTES;
   #initialSendWindow = DEFAULT_WINDOW_BYTES;
   #unacknowledgedBytes = 0;
   #isEnding = false;
+  #onReady;
+  #headerBlock;
+  #hasStarted = false;
 
   /**
-   * Connects and starts the call. The buffer passed to `onMessage` is valid only during that
-   * callback. `onClose` is called once, when the call or its connection ends.
+   * Connects; the first message starts the call. `onReady` is called when the server has accepted
+   * the connection. The buffer passed to `onMessage` is valid only during that callback. `onClose`
+   * is called once, when the call or its connection ends.
    */
-  constructor(address, path, { onMessage, onClose }) {
+  constructor(address, path, { onReady, onMessage, onClose }) {
     const [host, port] = address.split(':');
     const onread = { buffer: readBuffer, callback: (length) => this.#onRead(length) };
     this.#onMessage = onMessage;
+    this.#onReady = onReady;
+    this.#headerBlock = encodeHeaders(address, path);
     this.#socket = connect({ host, port: Number(port), noDelay: true, onread });
     this.#socket.on('error', () => {}).on('close', onClose);
-    this.#socket.write(encodeCallStart(address, path));
-  }
-
-  get isConnecting() {
-    return this.#socket.connecting;
+    this.#socket.write(encodePreface());
   }
 
   send(message) {
+    this.#socket.cork();
+    if (!this.#hasStarted) this.#writeFrame(FRAME.headers, FLAG.endHeaders, this.#headerBlock);
+    this.#hasStarted = true;
     const header = Buffer.alloc(MESSAGE_HEADER_BYTES);
     header.writeUInt32BE(message.length, 1);
     this.#unsent = Buffer.concat([this.#unsent, header, message]);
     this.#flush();
+    this.#socket.uncork();
   }
 
   /** Sends the only request of a server-streaming call. */
@@ -63,20 +72,33 @@ export class GrpcStream {
     this.send(message);
   }
 
+  /** Cancels the call. The next message starts another on the same connection. */
+  restart() {
+    this.#writeFrame(FRAME.reset, 0, CANCEL);
+    this.#streamId += 2;
+    this.#streamWindow = this.#initialSendWindow;
+    this.#hasStarted = false;
+    this.#unsent = EMPTY;
+  }
+
   close() {
     this.#socket.destroy();
   }
 
+  #writeFrame(type, flags, payload) {
+    this.#socket.write(encodeFrame(type, flags, this.#streamId, payload));
+  }
+
   #flush() {
     for (;;) {
-      const length = Math.min(this.#unsent.length, FRAME_BYTES_MAX, ...this.#sendWindows);
+      const window = Math.min(this.#connectionWindow, this.#streamWindow);
+      const length = Math.min(this.#unsent.length, FRAME_BYTES_MAX, window);
       if (length <= 0) return;
       const flags = this.#isEnding && length === this.#unsent.length ? FLAG.endStream : 0;
-      const payload = this.#unsent.subarray(0, length);
-      this.#socket.write(encodeFrame(FRAME.data, flags, STREAM_ID, payload));
+      this.#writeFrame(FRAME.data, flags, this.#unsent.subarray(0, length));
       this.#unsent = this.#unsent.subarray(length);
-      this.#sendWindows[CONNECTION_ID] -= length;
-      this.#sendWindows[STREAM_ID] -= length;
+      this.#connectionWindow -= length;
+      this.#streamWindow -= length;
     }
   }
 
@@ -94,6 +116,7 @@ export class GrpcStream {
   }
 
   #onFrame(type, flags, streamId, payload) {
+    if (streamId !== CONNECTION_ID && streamId !== this.#streamId) return;
     if (type === FRAME.data) this.#onData(payload);
     else if (type === FRAME.reset || (type === FRAME.headers && flags & FLAG.endStream))
       this.close();
@@ -101,7 +124,8 @@ export class GrpcStream {
       this.#socket.write(encodeFrame(FRAME.ping, FLAG.ack, CONNECTION_ID, payload));
     else if (type === FRAME.settings && !(flags & FLAG.ack)) this.#onSettings(payload);
     else if (type === FRAME.windowUpdate) {
-      this.#sendWindows[streamId] += payload.readUInt32BE(0);
+      if (streamId === CONNECTION_ID) this.#connectionWindow += payload.readUInt32BE(0);
+      else this.#streamWindow += payload.readUInt32BE(0);
       this.#flush();
     }
   }
@@ -110,11 +134,14 @@ export class GrpcStream {
     for (let offset = 0; offset < payload.length; offset += 6) {
       if (payload.readUInt16BE(offset) !== SETTINGS_INITIAL_WINDOW_SIZE) continue;
       const initialWindow = payload.readUInt32BE(offset + 2);
-      this.#sendWindows[STREAM_ID] += initialWindow - this.#initialSendWindow;
+      this.#streamWindow += initialWindow - this.#initialSendWindow;
       this.#initialSendWindow = initialWindow;
     }
     this.#socket.write(encodeFrame(FRAME.settings, FLAG.ack, CONNECTION_ID, EMPTY));
     this.#flush();
+    const onReady = this.#onReady;
+    this.#onReady = undefined;
+    onReady?.();
   }
 
   #onData(payload) {
@@ -129,7 +156,7 @@ export class GrpcStream {
     this.#partialMessage = copyRest(bytes, offset);
     this.#unacknowledgedBytes += payload.length;
     if (this.#unacknowledgedBytes < RECEIVE_WINDOW_BYTES / 2) return;
-    for (const streamId of [CONNECTION_ID, STREAM_ID])
+    for (const streamId of [CONNECTION_ID, this.#streamId])
       this.#socket.write(encodeWindowUpdate(streamId, this.#unacknowledgedBytes));
     this.#unacknowledgedBytes = 0;
   }
@@ -143,11 +170,19 @@ function copyRest(bytes, offset) {
   return offset === bytes.length ? EMPTY : Buffer.from(bytes.subarray(offset));
 }
 
-/** Encodes the connection preface, the receive windows and the request headers. */
-function encodeCallStart(address, path) {
+/** Encodes the connection preface and the receive windows. */
+function encodePreface() {
   const settings = Buffer.alloc(6);
   settings.writeUInt16BE(SETTINGS_INITIAL_WINDOW_SIZE, 0);
   settings.writeUInt32BE(RECEIVE_WINDOW_BYTES, 2);
+  return Buffer.concat([
+    PREFACE,
+    encodeFrame(FRAME.settings, 0, CONNECTION_ID, settings),
+    encodeWindowUpdate(CONNECTION_ID, RECEIVE_WINDOW_BYTES - DEFAULT_WINDOW_BYTES),
+  ]);
+}
+
+function encodeHeaders(address, path) {
   const headers = Object.entries({
     ':method': 'POST',
     ':scheme': 'http',
@@ -156,17 +191,7 @@ function encodeCallStart(address, path) {
     'content-type': 'application/grpc',
     te: 'trailers',
   });
-  return Buffer.concat([
-    PREFACE,
-    encodeFrame(FRAME.settings, 0, CONNECTION_ID, settings),
-    encodeWindowUpdate(CONNECTION_ID, RECEIVE_WINDOW_BYTES - DEFAULT_WINDOW_BYTES),
-    encodeFrame(
-      FRAME.headers,
-      FLAG.endHeaders,
-      STREAM_ID,
-      Buffer.concat(headers.map(encodeHeader)),
-    ),
-  ]);
+  return Buffer.concat(headers.map(encodeHeader));
 }
 
 /** Encodes an HPACK literal without indexing. Name and value must be shorter than 127 bytes. */

@@ -76,12 +76,16 @@ async function forEachConcurrently(items, concurrency, visit) {
   await Promise.all(Array.from({ length: concurrency }, visitRemaining));
 }
 
-/** Counts the lost sessions and leases, and the light clients that are not attached to a member. */
+/**
+ * Counts the lost sessions and leases, the light clients that are not attached and registered, and
+ * the instances that were no longer listed when they registered again.
+ */
 function count() {
-  const countClients = (matches) => lightClients.filter(({ client }) => matches(client)).length;
+  const sum = (select) => lightClients.reduce((total, { client }) => total + select(client), 0);
   return {
-    lost: lostCount + countClients(({ isLost }) => isLost),
-    detached: countClients(({ isLost, isAttached }) => !isLost && !isAttached),
+    lost: lostCount + sum((client) => client.lostCount),
+    detached: sum((client) => (client.isSettled ? 0 : 1)),
+    removed: sum((client) => client.removedCount),
   };
 }
 

@@ -2,9 +2,10 @@
  * A light client that sends the members what a registered SDK client sends, at a fraction of the
  * SDK's CPU time and memory. It has one connection and one session, and watches the node of each of
  * its instances. If its member fails, it attaches to another at once, resumes its watches and
- * resends its unanswered requests. It does not register again after it has lost its session.
+ * resends its unanswered requests. If it loses its session, it registers again in a new one.
  */
 import { randomBytes } from 'node:crypto';
+import { PROBE_REQUEST } from '../../../dist/client/core/operation.js';
 import { instancePath } from '../../../dist/codec/instance.js';
 import { InstanceState } from '../../../dist/gen/index.js';
 import {
@@ -13,17 +14,20 @@ import {
 } from '../../../dist/model/limits.js';
 import { codec, services } from '../../../dist/rpc/service-definitions.js';
 import { GrpcStream } from './grpc-stream.mjs';
+import { dialMembers, pickOtherMember, RECONNECT_WINDOW_MS } from './member-dial.mjs';
 
 const TOUCH_INTERVAL_MS = SESSION_TIMEOUT_MS_DEFAULT / 3;
 /** The interval at which an unacknowledged heartbeat is repeated. */
-const TOUCH_RETRY_MS = SESSION_GRACE_MS_DEFAULT / 3;
+const TOUCH_RETRY_MS = 3_000;
+/** The client probes a member that leaves a heartbeat unacknowledged for one such interval. */
+const CHECK_INTERVAL_MS = 500;
+/** It probes at most this often. */
+const PROBE_INTERVAL_MS = 1_000;
 /** The client leaves a member that sends nothing for this long while a response is pending. */
 const SILENCE_MS_MAX = 2_000;
 /** Like the SDK, it waits longer if it has just left another member for the same reason. */
 const REPEATED_SILENCE_MS_MAX = 4_000;
 const REQUEST_TIMEOUT_MS = 60_000;
-const RECONNECT_JITTER_MS = 200;
-const RECONNECT_WINDOW_MS = 10_000;
 const STANDBY_JITTER_MS = 10_000;
 const OPERATIONS_PER_FRAME = 500;
 
@@ -31,8 +35,10 @@ const [REQUEST, RESPONSE] = [codec('StreamRequest'), codec('StreamResponse')];
 
 export class SessionClient {
   isAttached = false;
-  /** True if the cluster ended the session, or if no heartbeat was acknowledged in its timeout. */
-  isLost = false;
+  /** Number of sessions that the cluster ended, or that had no acknowledgement in their timeout. */
+  lostCount = 0;
+  /** Number of times that an instance was no longer listed when it was registered again. */
+  removedCount = 0;
   /** The index of the endpoint in use. */
   member;
   #endpoints;
@@ -47,12 +53,16 @@ export class SessionClient {
   #writes = new Map();
   /** The watched paths by request ID. */
   #watches = new Map();
+  #instances = [];
   #queue = [];
   #handshake;
   #attachListeners = [];
   /** Send times of the unacknowledged heartbeats, by number. */
   #touches = new Map();
   #confirmedAtMs;
+  #touchedAtMs = 0;
+  #frameAtMs = 0;
+  #isProbing = false;
   #silenceMs = 0;
   #silenceLimitMs = SILENCE_MS_MAX;
 
@@ -61,7 +71,7 @@ export class SessionClient {
     this.member = member;
   }
 
-  /** Opens the session, or moves it to another member. Resolves when it is attached or lost. */
+  /** Opens the session, or moves it to another member. Resolves when it is attached. */
   connect(member = this.member) {
     return new Promise((resolve) => {
       this.#attachListeners.push(resolve);
@@ -69,41 +79,47 @@ export class SessionClient {
     });
   }
 
+  /** True if the session is attached, and no registration is pending. */
+  get isSettled() {
+    return this.isAttached && this.#writes.size === 0;
+  }
+
   /** Registers an instance, and then watches its node. */
   async register(instance) {
-    const defaults = { protocol: 'http', state: InstanceState.UP, registeredAt: Date.now() };
-    await this.#write({ register: { ...defaults, ...instance } });
+    await new Promise((resolve, reject) => this.#write({ instance, resolve, reject }));
+    this.#instances.push(instance);
     const [id, path] = [++this.#lastId, instancePath(instance.service, instance.id)];
     this.#watches.set(id, path);
     if (this.isAttached) this.#enqueue({ id, watch: { path, snapshot: true } });
   }
 
-  #write(body) {
+  #write(write) {
     const id = ++this.#lastId;
-    const operation = { id, seq: ++this.#lastSeq, timeoutMs: REQUEST_TIMEOUT_MS, ...body };
-    return new Promise((resolve, reject) => {
-      if (this.isLost) return reject(new Error('the session was lost'));
-      this.#writes.set(id, { operation, resolve, reject });
-      if (this.isAttached) this.#enqueue(operation);
-    });
+    const register = { protocol: 'http', state: InstanceState.UP, registeredAt: Date.now() };
+    const operation = { id, seq: ++this.#lastSeq, timeoutMs: REQUEST_TIMEOUT_MS };
+    operation.register = { ...register, ...write.instance };
+    this.#writes.set(id, { ...write, operation });
+    if (this.isAttached) this.#enqueue(operation);
   }
 
   #dial(member) {
     const previous = this.#stream;
-    const stream = new GrpcStream(this.#endpoints[member], services.Sessions.Stream.path, {
-      onMessage: (bytes) => stream === this.#stream && this.#onFrame(RESPONSE.decode(bytes)),
-      onClose: () => stream === this.#stream && this.#failOver(),
-    });
     // Closing a working connection before the attach would start the grace period.
     if (previous !== undefined) this.#attachListeners.push(() => previous.close());
-    this.#stream = stream;
-    this.member = member;
+    this.#stream = undefined;
     this.isAttached = false;
-    this.#silenceMs = 0;
-    this.#touches.clear();
-    this.#queue = [];
-    this.#sendHandshake();
-    this.#scheduleCheck(TOUCH_RETRY_MS);
+    clearTimeout(this.#timer);
+    dialMembers(this.#endpoints, member, {
+      onReady: (stream, acceptingMember) => {
+        this.#stream = stream;
+        this.member = acceptingMember;
+        if (this.#hasExpired()) this.#replaceSession();
+        this.#sendHandshake();
+      },
+      onMessage: (stream, bytes) =>
+        stream === this.#stream && this.#onFrame(RESPONSE.decode(bytes)),
+      onClose: (stream) => stream === this.#stream && this.#failOver(),
+    });
   }
 
   #sendHandshake() {
@@ -112,48 +128,55 @@ export class SessionClient {
     const body =
       session === undefined ? { open: { secret, ...timing } } : { attach: { session, secret } };
     this.#handshake = { id, sentAtMs: performance.now() };
+    this.isAttached = false;
+    this.#silenceMs = 0;
+    this.#isProbing = false;
+    this.#touches.clear();
+    this.#queue = [];
     this.#enqueue({ id, ...body });
+    this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
-  /** Moves to another member: at once if the session was attached, and otherwise after a delay. */
   #failOver() {
-    const member = this.#pickOtherMember();
     const standbyDelayMs = RECONNECT_WINDOW_MS + Math.random() * STANDBY_JITTER_MS;
     if (this.isAttached) setTimeout(() => this.#dialStandby(), standbyDelayMs);
-    const delayMs = this.isAttached ? 0 : Math.random() * RECONNECT_JITTER_MS;
-    this.#disconnect();
-    if (this.#hasExpired()) return this.#markLost();
-    this.#timer = setTimeout(() => this.#dial(member), delayMs);
-  }
-
-  #pickOtherMember() {
-    const { length } = this.#endpoints;
-    return (this.member + 1 + Math.floor(Math.random() * (length - 1))) % length;
+    this.#stream.close();
+    this.#stream = undefined;
+    this.#dial(pickOtherMember(this.#endpoints, this.member));
   }
 
   /** Makes the connection and the Status call with which the SDK opens a standby after a failover. */
   #dialStandby() {
-    const address = this.#endpoints[this.#pickOtherMember()];
+    const address = this.#endpoints[pickOtherMember(this.#endpoints, this.member)];
     const listener = { onMessage: () => {}, onClose: () => {} };
     new GrpcStream(address, services.Cluster.Status.path, listener).sendLast(Buffer.alloc(0));
   }
 
-  #disconnect() {
-    this.#stream?.close();
-    this.#stream = undefined;
+  /** Gives up the session. The next handshake opens another, which takes over the instances. */
+  #replaceSession() {
+    this.lostCount++;
+    this.#session = undefined;
+    this.#secret = randomBytes(16);
+    this.#lastSeq = 0;
     this.isAttached = false;
-    clearTimeout(this.#timer);
+    const firstWrites = [...this.#writes.values()].filter(({ isRepeat }) => !isRepeat);
+    this.#writes.clear();
+    const resolve = ({ tookOver }) => tookOver || this.removedCount++;
+    const reject = () => this.removedCount++;
+    for (const instance of this.#instances)
+      this.#write({ instance, resolve, reject, isRepeat: true });
+    for (const write of firstWrites) this.#write(write);
   }
 
-  #markLost() {
-    this.isLost = true;
-    this.#disconnect();
-    for (const { reject } of this.#writes.values()) reject(new Error('the session was lost'));
-    for (const listener of this.#attachListeners.splice(0)) listener();
+  #onSessionLost() {
+    this.#replaceSession();
+    this.#stream.restart();
+    this.#sendHandshake();
   }
 
   #hasExpired() {
-    return performance.now() - this.#confirmedAtMs > SESSION_TIMEOUT_MS_DEFAULT;
+    const ageMs = performance.now() - this.#confirmedAtMs;
+    return this.#session !== undefined && ageMs > SESSION_TIMEOUT_MS_DEFAULT;
   }
 
   #enqueue(operation) {
@@ -180,28 +203,38 @@ export class SessionClient {
    * pause of this process is not blamed on the member.
    */
   #check() {
-    if (this.#hasExpired()) return this.#markLost();
-    const isWaiting = this.isAttached ? this.#touches.size > 0 : !this.#stream.isConnecting;
-    if (isWaiting) this.#silenceMs += TOUCH_RETRY_MS;
-    if (this.#silenceMs > this.#silenceLimitMs) {
+    if (this.#hasExpired()) return this.#onSessionLost();
+    if (!this.isAttached || this.#isProbing) this.#silenceMs += CHECK_INTERVAL_MS;
+    if (this.#silenceMs >= this.#silenceLimitMs) {
       this.#silenceLimitMs = REPEATED_SILENCE_MS_MAX;
       return this.#failOver();
     }
-    if (this.isAttached) {
-      this.#touches.set(++this.#lastId, performance.now());
+    if (this.isAttached) this.#touchOrProbe(performance.now());
+    this.#scheduleCheck(CHECK_INTERVAL_MS);
+  }
+
+  #touchOrProbe(nowMs) {
+    if (this.#touches.size === 0 || nowMs - this.#touchedAtMs >= TOUCH_RETRY_MS) {
+      this.#touchedAtMs = nowMs;
+      this.#touches.set(++this.#lastId, nowMs);
       this.#send([], this.#lastId);
+    } else if (!this.#isProbing && nowMs - this.#frameAtMs >= PROBE_INTERVAL_MS) {
+      this.#isProbing = true;
+      this.#enqueue({ id: ++this.#lastId, ...PROBE_REQUEST });
     }
-    this.#scheduleCheck(TOUCH_RETRY_MS);
   }
 
   #onFrame({ items }) {
     this.#silenceMs = 0;
+    this.#isProbing = false;
+    this.#frameAtMs = performance.now();
+    const handshake = this.#handshake;
     for (const { response, touched, bookmark, ended } of items) {
       if (response !== undefined) this.#onResponse(response);
       else if (touched !== undefined) this.#onTouchAcked(touched);
       else if (bookmark !== undefined) this.#revision = Math.max(this.#revision, bookmark);
-      else if (ended !== undefined) this.#markLost();
-      if (this.#stream === undefined) return;
+      else if (ended !== undefined) this.#onSessionLost();
+      if (this.#stream === undefined || this.#handshake !== handshake) return;
     }
   }
 
@@ -226,11 +259,11 @@ export class SessionClient {
     this.#writes.delete(id);
     if (error !== undefined) return write.reject(new Error(`${error.code}: ${error.message}`));
     this.#revision = Math.max(this.#revision, register.revision);
-    write.resolve();
+    write.resolve(register);
   }
 
   #onHandshake(error, open) {
-    if (error?.code === 'SESSION_EXPIRED') return this.#markLost();
+    if (error?.code === 'SESSION_EXPIRED') return this.#onSessionLost();
     if (error !== undefined) return this.#failOver();
     this.#session = open.session;
     this.isAttached = true;

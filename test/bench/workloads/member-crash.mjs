@@ -9,8 +9,8 @@ import { sharedCases } from '../shared-cases.mjs';
 import { lostNotes } from './idle.mjs';
 import { countInstances, withRegistrars } from './registrars.mjs';
 
-/** A session that has not attached by then has expired, even if a new leader reset its timer. */
-const OBSERVE_MS = SESSION_TIMEOUT_MS_DEFAULT + 2_000;
+/** A session that has not attached by then has expired, even if the leader postponed that. */
+const OBSERVE_MS = 2 * SESSION_TIMEOUT_MS_DEFAULT + 2_000;
 const POLL_MS = 100;
 const SETTLE_MS = 2_000;
 
@@ -45,9 +45,10 @@ function measure({ system, settings, metered, progress }) {
         const isLeader = i % 2 === 0;
         await clients.rebalance();
         await sleep(SETTLE_MS);
-        const { tookMs, listed } = await killOnce({ system, clients, isLeader });
-        const removed = (kills.at(-1)?.listed ?? registered) - listed;
-        kills.push({ tookMs, listed, removed });
+        const before = await clients.count();
+        const { tookMs, listed, after } = await killOnce({ system, clients, isLeader });
+        const removed = registered - listed + after.removed - before.removed;
+        kills.push({ tookMs, removed });
         const role = isLeader ? 'leader' : 'follower';
         progress(`  ${role} killed: attached in ${tookMs.toFixed(0)} ms, ${removed} removed`);
       }
@@ -68,6 +69,7 @@ async function killOnce({ system, clients, isLeader }) {
   const tookMs = elapsedMs();
   await sleep(Math.max(0, OBSERVE_MS - tookMs));
   const listed = await countInstances(system);
+  const after = await clients.count();
   await system.restart(victim);
-  return { tookMs, listed };
+  return { tookMs, listed, after };
 }

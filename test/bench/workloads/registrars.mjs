@@ -37,7 +37,7 @@ export async function withRegistrars({ system, settings, clients, isLight = fals
   const count = async () => {
     const counts = await broadcast(() => ({ step: 'count' }));
     const sum = (name) => counts.reduce((total, response) => total + response[name], 0);
-    return { lost: sum('lost'), detached: sum('detached') };
+    return { lost: sum('lost'), detached: sum('detached'), removed: sum('removed') };
   };
   const rebalance = () => broadcast(() => ({ step: 'rebalance' }));
   try {
