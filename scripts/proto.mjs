@@ -4,6 +4,7 @@
  *
  * - TypeScript types for the messages, enums and services in proto/rollcall/v1, in the shape that
  *   the codecs in src/rpc produce.
+ * - The same for proto/xds, in files of their own, which the SDK does not import.
  * - Protobuf field tags for the hand-written encoders.
  * - The parsed .proto files and the package version as constants, because a program that is bundled
  *   into a single file cannot read them from disk.
@@ -18,6 +19,7 @@ const SOURCES = fileURLToPath(new URL('../src/', import.meta.url));
 const GEN = fileURLToPath(new URL('../src/gen/', import.meta.url));
 const PACKAGE_FILE = new URL('../package.json', import.meta.url);
 const PACKAGE = 'rollcall.v1';
+const XDS_FILE = 'xds/xds.proto';
 const LINE_MAX = 100;
 const MODULES = ['errors', 'tree', 'sessions', 'catalog', 'calls', 'cluster', 'access'];
 /** The files that gRPC server reflection serves. The peer protocol is not among them. */
@@ -32,26 +34,37 @@ const LONGS = new Set(['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64']);
 
 /** Returns a map from each file name in src/gen to its generated content. */
 export function generate() {
-  const root = new protobuf.Root();
-  root.resolvePath = (_origin, target) => PROTO + target;
-  root.loadSync(
-    MODULES.map((name) => `rollcall/v1/${name}.proto`),
-    { alternateCommentMode: true },
-  );
-  root.resolveAll();
-  const definitions = root.lookup(PACKAGE).nestedArray;
+  const sources = MODULES.map((name) => `rollcall/v1/${name}.proto`);
+  const definitions = loadDefinitions(PACKAGE, sources);
   const files = new Map();
   for (const name of MODULES) {
     const moduleObjects = definitions.filter((object) => getModuleName(object) === name);
-    files.set(`${name}.ts`, generateModule(name, moduleObjects));
+    files.set(`${name}.ts`, generateModule(`rollcall/v1/${name}.proto`, moduleObjects));
   }
   files.set('index.ts', generateIndex(definitions));
   files.set('tags.ts', generateTags(definitions));
-  files.set('protos.ts', generateProtos());
+  files.set('protos.ts', generateProtos('PROTOS', listProtoFiles()));
+  files.set('xds.ts', generateModule(XDS_FILE, loadDefinitions('rollcall.xds', [XDS_FILE])));
+  files.set('xds-protos.ts', generateProtos('XDS_PROTOS', [XDS_FILE]));
   const reflected = REFLECTED.map((name) => ({ name, source: readFileSync(PROTO + name, 'utf8') }));
   files.set('descriptors.ts', generateDescriptors(reflected));
   files.set('version.ts', generateVersion());
   return files;
+}
+
+function loadDefinitions(packageName, sources) {
+  const root = new protobuf.Root();
+  root.resolvePath = (_origin, target) => PROTO + target;
+  root.loadSync(sources, { alternateCommentMode: true });
+  return root.resolveAll().lookup(packageName).nestedArray;
+}
+
+/** Returns all .proto files except that of xDS. */
+function listProtoFiles() {
+  return readdirSync(PROTO, { recursive: true })
+    .map((name) => name.replaceAll('\\', '/'))
+    .filter((name) => name.endsWith('.proto') && name !== XDS_FILE)
+    .sort();
 }
 
 /**
@@ -94,11 +107,10 @@ function getWireType(field) {
 }
 
 /** Generates one JSON string per declaration, so that a process parses only those that it uses. */
-function generateProtos() {
+function generateProtos(constantName, sources) {
   const root = new protobuf.Root();
   root.resolvePath = (_origin, target) => PROTO + target;
-  const names = readdirSync(PROTO, { recursive: true }).filter((name) => name.endsWith('.proto'));
-  root.loadSync(names.map((name) => name.replaceAll('\\', '/')).sort());
+  root.loadSync(sources);
   const packages = listPackages(root).flatMap(({ fullName, nestedArray }) => [
     `  '${fullName.slice(1)}': {`,
     ...nestedArray.map((object) => `    ${object.name}: '${JSON.stringify(object.toJSON())}',`),
@@ -106,7 +118,7 @@ function generateProtos() {
   ]);
   return `${[
     '/** Generated from proto/ by scripts/proto.mjs: do not edit. Messages, enums and services by package, as protobufjs JSON. */',
-    'export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> = {',
+    `export const ${constantName}: Readonly<Record<string, Readonly<Record<string, string>>>> = {`,
     ...packages,
     '};',
   ].join('\n')}\n`;
@@ -132,11 +144,12 @@ function getModuleName(object) {
   return object.filename.slice(object.filename.lastIndexOf('/') + 1, -'.proto'.length);
 }
 
-function generateModule(name, objects) {
+function generateModule(source, objects) {
+  const name = getModuleName({ filename: source });
   const imports = new Map();
   const parts = objects.map((object) => generateDeclaration(object, name, imports));
   const head = [
-    `/** Generated from proto/rollcall/v1/${name}.proto by scripts/proto.mjs: do not edit. */`,
+    `/** Generated from proto/${source} by scripts/proto.mjs: do not edit. */`,
   ];
   if (objects.some((object) => object instanceof protobuf.Service)) {
     head.push("import type { Method } from '../rpc/message-types.js';");

@@ -15,8 +15,8 @@ export class ProtoPackage {
   readonly #namespace: protobuf.Namespace;
   readonly #loaded = new Set<string>();
 
-  constructor(name: string) {
-    const declarations = PROTOS[name];
+  constructor(name: string, protos = PROTOS) {
+    const declarations = protos[name];
     assert(declarations !== undefined, `unknown protobuf package ${name}`);
     this.#name = name;
     this.#declarations = declarations;

@@ -6,6 +6,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
+import type { PROTOS } from '../gen/protos.js';
 import type { Codec, Method, Outgoing } from './message-types.js';
 import { ProtoPackage } from './proto-package.js';
 
@@ -21,9 +22,12 @@ export interface Schema {
   service<Service>(name: string): Service;
 }
 
-/** Returns the schema of a protobuf package, such as rollcall.v1. */
-export function loadSchema(packageName: string): Schema {
-  const declarations = new ProtoPackage(packageName);
+/**
+ * Returns the schema of a protobuf package, such as rollcall.v1. `protos` is for packages that are
+ * generated into a file of their own.
+ */
+export function loadSchema(packageName: string, protos?: typeof PROTOS): Schema {
+  const declarations = new ProtoPackage(packageName, protos);
   const codecs = new Map<string, Codec<unknown>>();
   const codec = (name: string): Codec<unknown> => {
     let cachedCodec = codecs.get(name);

@@ -1,0 +1,251 @@
+/** Generated from proto/xds/xds.proto by scripts/proto.mjs: do not edit. */
+import type { Method } from '../rpc/message-types.js';
+
+export type AggregatedDiscoveryService = {
+  readonly StreamAggregatedResources: Method<DiscoveryRequest, DiscoveryResponse>;
+};
+
+export type LoadReportingService = {
+  readonly StreamLoadStats: Method<LoadStatsRequest, LoadStatsResponse>;
+};
+
+/** google.protobuf.Any. */
+export interface Any {
+  readonly typeUrl: string;
+  readonly value: Uint8Array;
+}
+
+/** google.protobuf.Duration, limited to values that are not negative. */
+export interface Duration {
+  readonly seconds: number;
+  readonly nanos: number;
+}
+
+/** google.protobuf.UInt32Value. */
+export interface UInt32Value {
+  readonly value: number;
+}
+
+/** google.protobuf.Struct. */
+export interface Struct {
+  readonly fields: Readonly<Record<string, Value>>;
+}
+
+/** google.protobuf.Value. Values other than strings are skipped. */
+export interface Value {
+  readonly stringValue: string;
+}
+
+/** google.rpc.Status. */
+export interface Status {
+  readonly code: number;
+  readonly message: string;
+}
+
+export type Empty = Readonly<Record<never, never>>;
+
+/** Identifies a client. Only the first request of a stream is sure to have it. */
+export interface Node {
+  readonly id: string;
+  readonly cluster: string;
+  /** May contain a token, so it must never be logged or displayed. */
+  readonly metadata: Struct | undefined;
+  readonly locality: Locality | undefined;
+  readonly userAgentName: string;
+  readonly userAgentVersion: string;
+}
+
+export interface Locality {
+  readonly region: string;
+  readonly zone: string;
+  /** In assignments and load reports, the instance ID. */
+  readonly subZone: string;
+}
+
+export interface DiscoveryRequest {
+  readonly versionInfo: string;
+  readonly node: Node | undefined;
+  readonly resourceNames: readonly string[];
+  readonly typeUrl: string;
+  readonly responseNonce: string;
+  /** Set if the client rejected the response with this nonce (a NACK). */
+  readonly errorDetail: Status | undefined;
+}
+
+export interface DiscoveryResponse {
+  readonly versionInfo: string;
+  readonly resources: readonly Any[];
+  readonly typeUrl: string;
+  readonly nonce: string;
+}
+
+export interface Listener {
+  readonly name: string;
+  readonly apiListener: ApiListener | undefined;
+}
+
+export interface ApiListener {
+  /** An HttpConnectionManager. */
+  readonly apiListener: Any | undefined;
+}
+
+export interface HttpConnectionManager {
+  readonly statPrefix: string;
+  readonly routeConfig: RouteConfiguration | undefined;
+  readonly httpFilters: readonly HttpFilter[];
+}
+
+export interface HttpFilter {
+  readonly name: string;
+  readonly typedConfig: Any | undefined;
+}
+
+export interface RouteConfiguration {
+  readonly name: string;
+  readonly virtualHosts: readonly VirtualHost[];
+}
+
+export interface VirtualHost {
+  readonly name: string;
+  readonly domains: readonly string[];
+  readonly routes: readonly Route[];
+}
+
+export interface Route {
+  readonly match: RouteMatch | undefined;
+  readonly route: RouteAction | undefined;
+}
+
+export interface RouteMatch {
+  readonly prefix: string | undefined;
+  /** Name of the oneof field that is set. */
+  readonly pathSpecifier?: 'prefix';
+}
+
+export interface RouteAction {
+  readonly cluster: string;
+  readonly retryPolicy: RetryPolicy | undefined;
+  readonly hashPolicy: readonly HashPolicy[];
+}
+
+export interface RetryPolicy {
+  readonly retryOn: string;
+  readonly numRetries: UInt32Value | undefined;
+  readonly retryBackOff: RetryBackOff | undefined;
+}
+
+export interface RetryBackOff {
+  readonly baseInterval: Duration | undefined;
+  readonly maxInterval: Duration | undefined;
+}
+
+export interface HashPolicy {
+  readonly header: HashPolicyHeader | undefined;
+}
+
+export interface HashPolicyHeader {
+  readonly headerName: string;
+}
+
+export interface Cluster {
+  readonly name: string;
+  /** 3 is EDS. */
+  readonly type: number;
+  readonly edsClusterConfig: EdsClusterConfig | undefined;
+  /** 0 is ROUND_ROBIN, 2 is RING_HASH. */
+  readonly lbPolicy: number;
+  readonly circuitBreakers: CircuitBreakers | undefined;
+  readonly outlierDetection: OutlierDetection | undefined;
+  readonly lrsServer: ConfigSource | undefined;
+}
+
+export interface EdsClusterConfig {
+  readonly edsConfig: ConfigSource | undefined;
+}
+
+export interface ConfigSource {
+  readonly ads: Empty | undefined;
+  readonly self: Empty | undefined;
+  /** 2 is V3. */
+  readonly resourceApiVersion: number;
+}
+
+export interface CircuitBreakers {
+  readonly thresholds: readonly Thresholds[];
+}
+
+export interface Thresholds {
+  readonly maxRequests: UInt32Value | undefined;
+}
+
+export interface OutlierDetection {
+  readonly interval: Duration | undefined;
+  readonly baseEjectionTime: Duration | undefined;
+  readonly maxEjectionPercent: UInt32Value | undefined;
+  readonly enforcingSuccessRate: UInt32Value | undefined;
+  readonly failurePercentageThreshold: UInt32Value | undefined;
+  readonly enforcingFailurePercentage: UInt32Value | undefined;
+  readonly failurePercentageMinimumHosts: UInt32Value | undefined;
+  readonly failurePercentageRequestVolume: UInt32Value | undefined;
+  readonly maxEjectionTime: Duration | undefined;
+}
+
+export interface ClusterLoadAssignment {
+  readonly clusterName: string;
+  readonly endpoints: readonly LocalityLbEndpoints[];
+}
+
+export interface LocalityLbEndpoints {
+  readonly locality: Locality | undefined;
+  readonly lbEndpoints: readonly LbEndpoint[];
+  readonly loadBalancingWeight: UInt32Value | undefined;
+  readonly priority: number;
+}
+
+export interface LbEndpoint {
+  readonly endpoint: Endpoint | undefined;
+  /** 1 is HEALTHY. */
+  readonly healthStatus: number;
+  readonly loadBalancingWeight: UInt32Value | undefined;
+}
+
+export interface Endpoint {
+  readonly address: Address | undefined;
+}
+
+export interface Address {
+  readonly socketAddress: SocketAddress | undefined;
+}
+
+export interface SocketAddress {
+  readonly address: string;
+  readonly portValue: number;
+}
+
+export interface LoadStatsRequest {
+  readonly node: Node | undefined;
+  readonly clusterStats: readonly ClusterStats[];
+}
+
+export interface ClusterStats {
+  readonly clusterName: string;
+  readonly upstreamLocalityStats: readonly UpstreamLocalityStats[];
+  readonly totalDroppedRequests: number;
+  readonly loadReportInterval: Duration | undefined;
+}
+
+/** The calls to one locality since the previous report. */
+export interface UpstreamLocalityStats {
+  readonly locality: Locality | undefined;
+  readonly totalSuccessfulRequests: number;
+  /** The current number, not a difference. */
+  readonly totalRequestsInProgress: number;
+  /** Calls that ended with any status other than OK. */
+  readonly totalErrorRequests: number;
+  readonly totalIssuedRequests: number;
+}
+
+export interface LoadStatsResponse {
+  readonly loadReportingInterval: Duration | undefined;
+  readonly sendAllClusters: boolean;
+}
