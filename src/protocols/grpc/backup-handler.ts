@@ -7,11 +7,11 @@ import { checkPermission } from '../../api/member-operations.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { codec } from '../../rpc/service-definitions.js';
+import { toCallStatus } from '../grpc-common/error-status.js';
+import { getPrincipal } from '../grpc-common/principal.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext, LongCall } from './adapter-context.js';
-import { toCallStatus } from './error-status.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from './limits.js';
-import { getPrincipal } from './principal.js';
-import type { ServerCall } from './wire/server-call.js';
 
 type Call = ServerCall<wire.BackupRequest, Buffer>;
 

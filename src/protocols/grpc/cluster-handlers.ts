@@ -13,12 +13,12 @@ import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import { codec, ERROR_TRAILER, NAMESPACE_HEADER, services } from '../../rpc/service-definitions.js';
 import type { ForwardedRequestHandler } from '../../server/member-api.js';
+import { toCallStatus } from '../grpc-common/error-status.js';
+import { getIdentities, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
+import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
-import { toCallStatus } from './error-status.js';
-import { getIdentities, getPrincipal, type IncomingCall } from './principal.js';
-import type { AnyReply } from './recovery-interceptor.js';
 import { createCallFinisher, getCallTimeoutMs, unaryHandlers } from './unary-calls.js';
-import type { ServerCall } from './wire/server-call.js';
 
 export function clusterHandlers(context: GrpcContext) {
   const { ChangeMember, ...localMethods } = MEMBER_OPERATIONS;

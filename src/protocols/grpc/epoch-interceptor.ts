@@ -8,8 +8,8 @@ import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.j
 import { RollcallError } from '../../model/errors.js';
 import { CLUSTER_EPOCH_HEADER, codec } from '../../rpc/service-definitions.js';
 import type { WatchStart } from '../../server/member-api.js';
-import { type CallStatus, toCallStatus } from './error-status.js';
-import type { AnyCall, AnyHandler, AnyReply } from './recovery-interceptor.js';
+import { type CallStatus, toCallStatus } from '../grpc-common/error-status.js';
+import type { AnyCall, AnyHandler, AnyReply } from '../grpc-common/recovery-interceptor.js';
 
 export class EpochInterceptor {
   readonly #token: string;

@@ -2,11 +2,6 @@
 import { ATTACHMENT_REQUESTS_MAX, CHECKPOINT_HELD_MS } from '../../model/limits.js';
 
 /**
- * Maximum number of over-limit connections that are being sent an error at the same time. Further
- * connections are dropped without a response.
- */
-export const CONNECTIONS_REFUSED_AT_ONCE_MAX = 64;
-/**
  * Maximum number of frames and operations accepted from a stream whose client reads no responses.
  * It bounds the buffered rejections to a few megabytes.
  */
@@ -44,11 +39,6 @@ export const ENCODED_INSTANCE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
  * SLICE_MS_MAX.
  */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 128 * 1024;
-/**
- * Maximum bytes of partially received requests across all calls of one connection: about forty
- * maximum-size requests.
- */
-export const UNFINISHED_REQUESTS_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of concurrent backups per member. Each reads the entire state from disk. */
 export const BACKUPS_AT_ONCE_MAX = 2;
 /**
@@ -56,13 +46,3 @@ export const BACKUPS_AT_ONCE_MAX = 2;
  * checkpoint on disk.
  */
 export const BACKUP_STALL_MS = CHECKPOINT_HELD_MS;
-/**
- * Timeout for receiving a complete request from an unauthorized client: enough for one megabyte on
- * the slowest network.
- */
-export const UNAUTHORIZED_REQUEST_MS_MAX = 30_000;
-/**
- * Bytes of partially received requests that each unauthorized connection may always buffer. Above
- * that, all such connections share UNFINISHED_REQUESTS_BYTES_MAX.
- */
-export const UNAUTHORIZED_BYTES_GUARANTEED = 16 * 1024;

@@ -11,9 +11,9 @@ import { DESCRIPTORS } from '../../gen/descriptors.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import { loadSchema } from '../../rpc/protobuf-schema.js';
-import { toCallStatus } from './error-status.js';
-import { MalformedRequest, withSafeDecoders } from './recovery-interceptor.js';
-import type { ServerCall } from './wire/server-call.js';
+import { toCallStatus } from '../grpc-common/error-status.js';
+import { MalformedRequest, withSafeDecoders } from '../grpc-common/recovery-interceptor.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 
 export interface ReflectionRequest {
   readonly host: string;

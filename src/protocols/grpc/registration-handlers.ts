@@ -12,12 +12,12 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toInstanceMessage } from '../../rpc/proto-conversions.js';
 import { codec } from '../../rpc/service-definitions.js';
+import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
+import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
+import { StreamWriter } from '../grpc-common/stream-writer.js';
 import type { GrpcContext, LongCall } from './adapter-context.js';
-import { getPeerAddress, getPrincipal } from './principal.js';
-import type { AnyReply } from './recovery-interceptor.js';
-import { StreamWriter } from './stream-writer.js';
 import { createCallFinisher, getCallTimeoutMs } from './unary-calls.js';
-import type { ServerCall } from './wire/server-call.js';
 
 export function handleRegisterStream(
   { streamRegistrations, epochInterceptor, longCalls, deps }: GrpcContext,

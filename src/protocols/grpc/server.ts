@@ -5,12 +5,9 @@
  * error on its first call, with the reason and when to retry.
  */
 import type { EventEmitter } from 'node:events';
-import { constants, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
-import type { Socket } from 'node:net';
 import type { Server, ServiceDefinition } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
 import type { Cancel, Time } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { services } from '../../rpc/service-definitions.js';
 import type { BoundListener } from '../../rpc/tcp-listener.js';
@@ -18,15 +15,14 @@ import type { Service } from '../../server/member-api.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
+import { WireServer } from '../grpc-common/connection.js';
+import { ConnectionRejector } from '../grpc-common/connection-rejector.js';
+import { shuttingDownError, toCallStatus } from '../grpc-common/error-status.js';
+import { getIdentities } from '../grpc-common/principal.js';
+import { withSafeDecoders } from '../grpc-common/recovery-interceptor.js';
 import { createContext, type GrpcContext } from './adapter-context.js';
-import { shuttingDownError, toCallStatus } from './error-status.js';
-import { CONNECTIONS_REFUSED_AT_ONCE_MAX } from './limits.js';
-import { getIdentities } from './principal.js';
-import { withSafeDecoders } from './recovery-interceptor.js';
 import { handleReflection, reflectionServices } from './reflection.js';
 import { createServiceBindings } from './service-bindings.js';
-import { WireServer } from './wire/connection.js';
-import { toTrailers } from './wire/server-call.js';
 
 /**
  * HTTP/2 keepalive settings: each connection is pinged every `everyMs`, and closed if it does not
@@ -97,11 +93,6 @@ function addServices(server: WireServer, context: GrpcContext): void {
     server.add(withSafeDecoders(reflection), { ServerReflectionInfo: handleReflection });
 }
 
-/**
- * How long a rejected connection stays open, so that the client can send a call and read the error.
- */
-const REJECTION_TIMEOUT_MS = 1_000;
-
 /** Starts the client listener. Rejects with the system error if it cannot listen. */
 function startListening(server: WireServer, context: ProtocolContext): Promise<BoundListener> {
   const rejector = new ConnectionRejector();
@@ -113,41 +104,6 @@ function startListening(server: WireServer, context: ProtocolContext): Promise<B
       else rejector.reject(socket, error);
     },
   });
-}
-
-/** Responds to calls on rejected connections with the error, then closes the connections. */
-class ConnectionRejector {
-  #count = 0;
-
-  reject(socket: Socket, error: RollcallError): void {
-    socket.on('error', () => {});
-    if (this.#count >= CONNECTIONS_REFUSED_AT_ONCE_MAX) {
-      socket.destroy();
-      return;
-    }
-    this.#count++;
-    const timer = setTimeout(() => socket.destroy(), REJECTION_TIMEOUT_MS);
-    socket.once('close', () => {
-      clearTimeout(timer);
-      this.#count--;
-    });
-    const session = performServerHandshake(socket);
-    session.on('error', () => {});
-    session.on('stream', (stream) => sendRejection(stream, error));
-  }
-}
-
-function sendRejection(stream: ServerHttp2Stream, error: RollcallError): void {
-  stream.on('error', () => {});
-  stream.respond(
-    {
-      [constants.HTTP2_HEADER_STATUS]: 200,
-      [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc+proto',
-      ...toTrailers(toCallStatus(error)),
-    },
-    { endStream: true },
-  );
-  stream.session?.close();
 }
 
 const POLL_MS = 250;

@@ -9,20 +9,20 @@ import { ACCESS_OPERATIONS } from '../../api/rbac-operations.js';
 import { SESSION_OPERATIONS } from '../../api/session-operations.js';
 import type { RollcallError } from '../../model/errors.js';
 import { services } from '../../rpc/service-definitions.js';
-import type { GrpcContext } from './adapter-context.js';
-import { withAuthentication } from './auth-interceptor.js';
-import { backup } from './backup-handler.js';
-import { clusterHandlers } from './cluster-handlers.js';
-import { toCallStatus } from './error-status.js';
-import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
-import { getPrincipal } from './principal.js';
+import { withAuthentication } from '../grpc-common/auth-interceptor.js';
+import { toCallStatus } from '../grpc-common/error-status.js';
+import { getPrincipal } from '../grpc-common/principal.js';
 import {
   type AnyCall,
   type AnyHandler,
   rejectMalformed,
   withRecovery,
   withSafeDecoders,
-} from './recovery-interceptor.js';
+} from '../grpc-common/recovery-interceptor.js';
+import type { GrpcContext } from './adapter-context.js';
+import { backup } from './backup-handler.js';
+import { clusterHandlers } from './cluster-handlers.js';
+import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
 import {
   createTtlHandlers,
   handleRegisterStream,

@@ -31,15 +31,15 @@ import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toWireMs } from '../../rpc/proto-conversions.js';
 import type { Delivery, Request, Service } from '../../server/member-api.js';
+import { getPeerAddress } from '../grpc-common/principal.js';
+import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
+import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
-import { getPeerAddress } from './principal.js';
-import { MalformedRequest } from './recovery-interceptor.js';
-import { AttachedCall } from './stream-writer.js';
 import { tooManyCalls } from './unary-calls.js';
 import { encodeWatchResponses } from './watch-encoder.js';
-import type { ServerCall } from './wire/server-call.js';
 
 type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
 

@@ -21,13 +21,13 @@ import { isRollcallError, overloadedError, RollcallError } from '../../model/err
 import { asRevision } from '../../model/id-types.js';
 import type { InstanceFilter } from '../../model/instance.js';
 import type { Delivery, WatchStart } from '../../server/member-api.js';
+import { getPrincipal } from '../grpc-common/principal.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
+import { AttachedCall } from './attached-call.js';
 import { SUBSCRIPTIONS_WAITING_MAX } from './limits.js';
-import { getPrincipal } from './principal.js';
 import { EffectiveFeed, type FeedStart } from './routed-instance-feed.js';
-import { AttachedCall } from './stream-writer.js';
 import { SubscribeEncoder } from './subscribe-encoder.js';
-import type { ServerCall } from './wire/server-call.js';
 
 type Call = ServerCall<wire.SubscribeRequest, unknown>;
 

@@ -24,12 +24,12 @@ import {
 } from '../../model/limits.js';
 import type { Attachment, Delivery, Request, Service } from '../../server/member-api.js';
 import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
-import { toCallStatus } from './error-status.js';
+import { toCallStatus } from '../grpc-common/error-status.js';
+import { getPeerAddress, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
+import type { AnyCall, AnyReply } from '../grpc-common/recovery-interceptor.js';
+import { getSendBudget, type SendBudget } from '../grpc-common/send-budget.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import { CALLERS_PER_CONNECTION_MAX } from './limits.js';
-import { getPeerAddress, getPrincipal, type IncomingCall } from './principal.js';
-import type { AnyCall, AnyReply } from './recovery-interceptor.js';
-import { getSendBudget, type SendBudget } from './wire/send-budget.js';
-import type { ServerCall } from './wire/server-call.js';
 
 /** An operation together with its method name for metrics. */
 type NamedOperation = Operation & { readonly name: string };

@@ -17,10 +17,10 @@ import type { Override, TreeNode } from '../../model/node.js';
 import { toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
 import { codec } from '../../rpc/service-definitions.js';
 import type { Delivery, WatchStart } from '../../server/member-api.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
+import { AttachedCall } from './attached-call.js';
 import { encodeMessage, writeWatchEvents } from './fast-encoders.js';
-import { AttachedCall } from './stream-writer.js';
-import type { ServerCall } from './wire/server-call.js';
 
 /**
  * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.

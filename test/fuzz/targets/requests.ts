@@ -10,11 +10,11 @@ import type { Messages } from '../../../src/gen/index.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
+import { getOperationSpec } from '../../../src/protocols/grpc/session-stream.js';
 import {
   MalformedRequest,
   withSafeDecoders,
-} from '../../../src/protocols/grpc/recovery-interceptor.js';
-import { getOperationSpec } from '../../../src/protocols/grpc/session-stream.js';
+} from '../../../src/protocols/grpc-common/recovery-interceptor.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
 import { codec, schema, services } from '../../../src/rpc/service-definitions.js';

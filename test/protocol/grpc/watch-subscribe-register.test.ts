@@ -8,7 +8,7 @@ import {
   WRITE_BATCH_INTERVAL_MS,
   WRITE_BATCH_SUBSCRIBERS_MIN,
 } from '../../../src/protocols/grpc/limits.js';
-import { ServerCall } from '../../../src/protocols/grpc/wire/server-call.js';
+import { ServerCall } from '../../../src/protocols/grpc-common/server-call.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { eventually, Harness, type MessageQueue } from '../../support/protocols/grpc/harness.js';
 

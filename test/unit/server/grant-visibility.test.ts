@@ -7,7 +7,7 @@ import { expect, test, vi } from 'vitest';
 import { formatToken } from '../../../src/codec/api-token.js';
 import type { Rule } from '../../../src/model/access.js';
 import type { GrpcContext } from '../../../src/protocols/grpc/adapter-context.js';
-import { withAuthentication } from '../../../src/protocols/grpc/auth-interceptor.js';
+import { withAuthentication } from '../../../src/protocols/grpc-common/auth-interceptor.js';
 import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
 import type { Core } from '../../../src/server/member-core.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';

@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { Worker } from 'node:worker_threads';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { frameMessage } from '../../../../src/protocols/grpc/wire/server-call.js';
+import { frameMessage } from '../../../../src/protocols/grpc-common/server-call.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 import { FaultProxy } from '../../../support/proxy.js';

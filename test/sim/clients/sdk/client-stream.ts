@@ -11,7 +11,7 @@ import {
 } from '../../../../src/client/core/grpc-channel.js';
 import type * as wire from '../../../../src/gen/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
-import type { CallStatus } from '../../../../src/protocols/grpc/error-status.js';
+import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ReportViolation } from '../../interfaces.js';

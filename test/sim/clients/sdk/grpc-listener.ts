@@ -3,8 +3,8 @@
  * in-memory connections, in virtual time.
  */
 import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
-import { shuttingDownError } from '../../../../src/protocols/grpc/error-status.js';
 import { createServiceBindings } from '../../../../src/protocols/grpc/service-bindings.js';
+import { shuttingDownError } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import { type ListenerOptions, METRICS, MemberListener, THROWING_LOGGER } from '../net/listener.js';

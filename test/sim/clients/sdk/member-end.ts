@@ -4,8 +4,8 @@
  * call to them as production does.
  */
 import type { Metadata } from '@grpc/grpc-js';
-import type { CallStatus } from '../../../../src/protocols/grpc/error-status.js';
-import { getSendBudget } from '../../../../src/protocols/grpc/wire/send-budget.js';
+import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
+import { getSendBudget } from '../../../../src/protocols/grpc-common/send-budget.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import type { Link, LinkEnd } from '../net/link.js';
 import type { MemberSide } from '../net/listener.js';

@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
-import type { CallStatus } from '../../../../src/protocols/grpc/error-status.js';
+import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 
 export interface ServerCallDeps {

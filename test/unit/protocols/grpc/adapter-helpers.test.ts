@@ -8,14 +8,17 @@ import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
 import type { EventBatch } from '../../../../src/model/event.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
-import { GRPC_STATUS_BY_CODE, toCallStatus } from '../../../../src/protocols/grpc/error-status.js';
 import { StreamFrames } from '../../../../src/protocols/grpc/fast-encoders.js';
-import { getPeerAddress } from '../../../../src/protocols/grpc/principal.js';
-import { StreamWriter } from '../../../../src/protocols/grpc/stream-writer.js';
 import {
   encodeEventBatch,
   encodeWatchSnapshot,
 } from '../../../../src/protocols/grpc/watch-encoder.js';
+import {
+  GRPC_STATUS_BY_CODE,
+  toCallStatus,
+} from '../../../../src/protocols/grpc-common/error-status.js';
+import { getPeerAddress } from '../../../../src/protocols/grpc-common/principal.js';
+import { StreamWriter } from '../../../../src/protocols/grpc-common/stream-writer.js';
 import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/proto-conversions.js';
 import { codec, ERROR_TRAILER } from '../../../../src/rpc/service-definitions.js';
 import { decodeWithDefaults } from './decode-with-defaults.js';

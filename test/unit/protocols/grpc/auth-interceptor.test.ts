@@ -4,7 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { expect, test, vi } from 'vitest';
 import { formatToken } from '../../../../src/codec/api-token.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
-import { withAuthentication } from '../../../../src/protocols/grpc/auth-interceptor.js';
+import { withAuthentication } from '../../../../src/protocols/grpc-common/auth-interceptor.js';
 import {
   TokenAuthenticator,
   type TokenAuthenticatorOptions,

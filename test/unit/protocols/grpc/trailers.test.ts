@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { toTrailers } from '../../../../src/protocols/grpc/wire/server-call.js';
+import { toTrailers } from '../../../../src/protocols/grpc-common/server-call.js';
 
 test('a status message that was cut inside a surrogate pair is still encoded in the gRPC trailers', () => {
   const details = `no node /${'👋'.slice(0, 1)}`;

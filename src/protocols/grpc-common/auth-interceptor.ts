@@ -1,12 +1,15 @@
 /** gRPC authentication interceptor. It verifies a call's token before the handler runs. */
 
-import type { Cancel } from '../../lib/environment.js';
+import type { FaultHandler } from '../../api/fault-isolation.js';
+import type { SharedTicker } from '../../api/shared-ticker.js';
+import type { Cancel, Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import type { TokenIdentity } from '../../model/access.js';
 import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
-import type { GrpcContext } from './adapter-context.js';
+import type { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type { Service } from '../../server/member-api.js';
 import { toCallStatus } from './error-status.js';
 import { getIdentities, getPeerAddress } from './principal.js';
 import {
@@ -16,16 +19,29 @@ import {
   rejectCall,
 } from './recovery-interceptor.js';
 
-const AUTHORIZATION_HEADER = 'authorization';
+export interface AuthContext {
+  readonly service: Pick<Service, 'access'>;
+  readonly deps: Time;
+  readonly ticker: SharedTicker;
+  readonly onFault: FaultHandler;
+  readonly tokenAuthenticator: TokenAuthenticator;
+}
+
+export const AUTHORIZATION_HEADER = 'authorization';
 const TOKEN_IDENTITY_PREFIX = 'token:';
 /** How often a stream's token is checked for rotation. */
 const ROTATION_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * Wraps a handler so that its call carries the identity of the token. A call with an invalid token
- * is rejected rather than treated as anonymous.
+ * is rejected rather than treated as anonymous. `getAuthorization` returns the call's
+ * credentials, as `Bearer TOKEN`.
  */
-export function withAuthentication(handler: AnyHandler, context: GrpcContext): AnyHandler {
+export function withAuthentication(
+  handler: AnyHandler,
+  context: AuthContext,
+  getAuthorization = (call: AnyCall) => call.header(AUTHORIZATION_HEADER),
+): AnyHandler {
   const { tokenAuthenticator, onFault, service } = context;
   const { access } = service;
   const admitAuthorized: AnyHandler = (call, reply) => {
@@ -53,7 +69,7 @@ export function withAuthentication(handler: AnyHandler, context: GrpcContext): A
     if (reply === undefined && authResult.expiresAt > 0)
       closeOnTokenExpiry(authResult.expiresAt, call, context);
     if (reply === undefined && authResult.identity.startsWith(TOKEN_IDENTITY_PREFIX))
-      closeOnTokenRotation(call, context);
+      closeOnTokenRotation(getAuthorization(call)!, call, context);
     return admit(call, reply);
   };
   return (call, reply) => {
@@ -62,7 +78,7 @@ export function withAuthentication(handler: AnyHandler, context: GrpcContext): A
     );
     if (namespaceError !== undefined)
       return rejectCall(invalidArgument(namespaceError), call, reply);
-    const header = call.header(AUTHORIZATION_HEADER);
+    const header = getAuthorization(call);
     if (header === undefined) return admit(call, reply);
     const authResult = tokenAuthenticator.identify(header, {
       address: getPeerAddress(call),
@@ -84,7 +100,7 @@ const CONNECTION_LIMIT_MESSAGE =
  * Closes a stream when the token that opened it expires. The client then reconnects with a newer
  * token.
  */
-function closeOnTokenExpiry(expiresAt: number, call: AnyCall, { deps }: GrpcContext): void {
+function closeOnTokenExpiry(expiresAt: number, call: AnyCall, { deps }: AuthContext): void {
   let cancel: Cancel;
   const expire = (): void => {
     const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has expired');
@@ -106,10 +122,10 @@ function closeOnTokenExpiry(expiresAt: number, call: AnyCall, { deps }: GrpcCont
  * stay open.
  */
 function closeOnTokenRotation(
+  header: string,
   call: AnyCall,
-  { tokenAuthenticator, ticker, deps, service }: GrpcContext,
+  { tokenAuthenticator, ticker, deps, service }: AuthContext,
 ): void {
-  const header = call.header(AUTHORIZATION_HEADER)!;
   const { access } = service;
   let policyVersion: object | undefined;
   let expiresAt = 0;

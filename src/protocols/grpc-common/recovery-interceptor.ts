@@ -8,7 +8,7 @@ import { RollcallError } from '../../model/errors.js';
 import type { Method } from '../../rpc/message-types.js';
 import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
-import type { ServerCall } from './wire/server-call.js';
+import type { ServerCall } from './server-call.js';
 
 export type AnyCall = Pick<
   ServerCall,

@@ -12,9 +12,9 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import type { Cancel, Time } from '../../../lib/environment.js';
-import type { Method } from '../../../rpc/message-types.js';
-import { UNAUTHORIZED_REQUEST_MS_MAX } from '../limits.js';
+import type { Cancel, Time } from '../../lib/environment.js';
+import type { Method } from '../../rpc/message-types.js';
+import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
 import { getSendBudget, type SendBudget } from './send-budget.js';
 
 /** The parts of a service definition's method that the wire layer uses. */

@@ -3,15 +3,10 @@
  * has not accepted yet, signals when the buffer has drained, and ends the call exactly once with a
  * status. An optional preface (already encoded fields) is prepended to the first message.
  */
-import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
 import type { RollcallError } from '../../model/errors.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
-import type { Attachment, AttachOptions, Delivery } from '../../server/member-api.js';
-import type { GrpcContext, LongCall } from './adapter-context.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
-import { getPrincipal } from './principal.js';
-import { getSendBudget, type SendBudget } from './wire/send-budget.js';
-import type { ServerCall } from './wire/server-call.js';
+import { getSendBudget, type SendBudget } from './send-budget.js';
 
 export interface WritableCall {
   readonly connection: object;
@@ -106,57 +101,5 @@ export class StreamWriter {
     this.#isClosed = true;
     this.#sendBudget.cancelWait(this.#onDrained);
     this.#sendBudget.release(this.#unsentBytes);
-  }
-}
-
-/**
- * Base class for a streaming call that has its own connection to the member's API (an
- * `Attachment`), and forwards its responses and events to the client until either side closes.
- */
-export abstract class AttachedCall implements CallSink, LongCall {
-  protected readonly context: GrpcContext;
-  protected readonly writer: StreamWriter;
-  protected readonly attachment: Attachment;
-
-  constructor(
-    context: GrpcContext,
-    call: ServerCall<unknown, never>,
-    options: Pick<AttachOptions, 'ordered' | 'followsMembers'> = { ordered: false },
-  ) {
-    this.context = context;
-    this.writer = new StreamWriter(
-      call as WritableCall,
-      () => this.drained(),
-      context.epochInterceptor.preface,
-    );
-    this.attachment = attachIsolated(context, { ...getPrincipal(call), ...options }, this);
-    context.longCalls.add(this);
-    call.on('cancelled', () => this.close(call.endedBy));
-  }
-
-  abstract deliver(batch: readonly Delivery[]): void;
-
-  unsentBytes(): number {
-    return this.writer.backpressureBytes();
-  }
-
-  /**
-   * Fails the call. Its connection to the member's API is closed in a later event-loop iteration,
-   * because that API must not be called from inside one of its own callbacks.
-   */
-  fail(error: RollcallError): void {
-    this.writer.fail(error);
-    this.context.deps.defer(() => this.close('local'));
-  }
-
-  protected drained(): void {
-    this.attachment.drained();
-  }
-
-  /** Closes this call's connection to the member's API. Returns false if it was already closed. */
-  protected close(reason: 'peerClosed' | 'local'): boolean {
-    if (!this.context.longCalls.delete(this)) return false;
-    this.attachment.close(reason);
-    return true;
   }
 }
