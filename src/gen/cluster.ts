@@ -430,7 +430,7 @@ export interface Caller {
   readonly identities: readonly string[];
   /** ID of the session that the client is attached to, or 0 if none. */
   readonly session: number;
-  /** The label that the client supplied when it opened its session. */
+  /** The client's own description: its label, or the node ID of an xDS client. May be empty. */
   readonly label: string;
   /**
    * One of: current; behind (the client is not keeping up with events); stale (the client was
@@ -443,6 +443,24 @@ export interface Caller {
   readonly services: readonly string[];
   /** Number of service watches that the client has open. */
   readonly watches: number;
+  /** Name to display: the label, or else the authenticated identities, or else the address. */
+  readonly name: string;
+  /** One of: sdk; grpc (any other streaming call of this API); sse; xds; zookeeper. */
+  readonly protocol: string;
+  /** Library and version that an xDS or SSE client reports. Empty if unknown. */
+  readonly userAgent: string;
+  /** The last update that the client rejected on its current stream. Unset if there is none. */
+  readonly rejectedUpdate: RejectedUpdate | undefined;
+}
+
+/** An update that an xDS client has rejected (a NACK). The client keeps its previous data. */
+export interface RejectedUpdate {
+  /** Type of the rejected resources, such as "Cluster". */
+  readonly resourceType: string;
+  /** The client's own explanation, truncated if it is long. */
+  readonly reason: string;
+  /** When the member received the rejection, in Unix milliseconds. */
+  readonly time: number;
 }
 
 export interface CallersResponse {

@@ -137,6 +137,7 @@ export interface Messages {
   RegisterStreamResponse: catalog.RegisterStreamResponse;
   RegisterTtlRequest: catalog.RegisterTtlRequest;
   RegisterTtlResponse: catalog.RegisterTtlResponse;
+  RejectedUpdate: cluster.RejectedUpdate;
   RemoveCheckRequest: catalog.RemoveCheckRequest;
   RemoveNamespaceRequest: cluster.RemoveNamespaceRequest;
   RemoveNamespaceResponse: cluster.RemoveNamespaceResponse;

@@ -187,6 +187,11 @@ export interface StreamRequest {
    * or that the client may not read.
    */
   readonly polls: readonly PollInterval[];
+  /**
+   * If not empty, the label under which `Cluster.Callers` lists this stream, with or without a
+   * session. At most 256 bytes.
+   */
+  readonly label: string;
 }
 
 export interface PollInterval {

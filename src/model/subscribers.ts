@@ -16,13 +16,44 @@ export interface CallerCounts extends Readonly<Record<CallerState, number>> {
   readonly behindMs: number;
 }
 
-/** A connection that watches services through this member. */
+/** `sdk` is the SDK's session stream, and `grpc` any other streaming call of the gRPC API. */
+export type CallerProtocol = 'sdk' | 'grpc' | 'sse' | 'xds' | 'zookeeper';
+
+/** An update that an xDS client has rejected (a NACK). The client keeps its previous data. */
+export interface RejectedUpdate {
+  /** The type of the rejected resources, such as `Cluster`. */
+  readonly resourceType: string;
+  /** The client's own explanation, truncated if it is long. */
+  readonly reason: string;
+  /** When the member received the rejection, in Unix milliseconds. */
+  readonly time: number;
+}
+
+/**
+ * The status of a client that a protocol adapter serves from shared views. Such a client has no
+ * watch of its own from which the member could derive it. The adapter bounds all text.
+ */
+export interface CallerStatus
+  extends Pick<Caller, 'protocol' | 'label' | 'userAgent' | 'rejectedUpdate'> {
+  readonly services: ReadonlySet<string>;
+  /** When the client stopped reading, on the monotonic clock. Undefined while it keeps up. */
+  readonly behindSinceMs: number | undefined;
+}
+
+/** A client that watches services through this member. */
 export interface Caller {
+  /** The name to display: the label, or else the authenticated identities, or else the address. */
+  readonly name: string;
+  readonly protocol: CallerProtocol;
+  /** The library and version that an xDS or SSE client reports. Empty if unknown. */
+  readonly userAgent: string;
+  /** The last update that the client rejected on its current stream, if any. */
+  readonly rejectedUpdate?: RejectedUpdate | undefined;
   /** The client's IP address and authenticated identities. */
   readonly identities: readonly string[];
   /** The session attached to the connection, or NO_SESSION if there is none. */
   readonly session: SessionId;
-  /** The label that the client supplied when it opened its session. */
+  /** The client's own description: its label, or the node ID of an xDS client. May be empty. */
   readonly label: string;
   readonly state: CallerState;
   readonly behindMs: number;

@@ -6,6 +6,7 @@
 
 import type { Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
+import type { CallerProtocol } from './subscribers.js';
 
 /** Metadata sent with every view: the member that serves it and the viewer's permissions. */
 export interface ViewMetadata {
@@ -211,6 +212,7 @@ export interface ServiceView extends WithViewMetadata {
   /** Up to 200 clients that watch the service, most out of date first. */
   readonly callers: readonly {
     readonly name: string;
+    readonly protocol: CallerProtocol;
     readonly address: string;
     /** True if the client's view of the service is out of date. */
     readonly isBehind: boolean;

@@ -19,7 +19,7 @@ import type { Revision, SessionId } from '../model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
 import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
-import type { CallersPage } from '../model/subscribers.js';
+import type { CallerProtocol, CallerStatus, CallersPage } from '../model/subscribers.js';
 import type { TreeStats } from '../state/state-queries.js';
 import type { ConnectionLimiter } from './connection-limiter.js';
 import type { Query, QueryResult } from './read-query-types.js';
@@ -49,6 +49,14 @@ export interface Service {
    * stale and lagging ones first.
    */
   callers(request: { readonly service: string; readonly limit: number }): CallersPage;
+  /**
+   * Includes a client that is served from shared views in `callers`, until the returned function is
+   * called. `getStatus` is called only when callers are listed or counted, and must not throw.
+   */
+  trackCaller(
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+    getStatus: () => CallerStatus,
+  ): () => void;
   /**
    * Returns the call statistics reported to this member, for the services that the principal may
    * read.
@@ -218,6 +226,11 @@ export interface AttachOptions {
    * possible.
    */
   readonly ordered: boolean;
+  /**
+   * The protocol under which the client is listed as a caller while it watches services. Omitted for
+   * a connection that is not one client's, such as that of a shared view.
+   */
+  readonly protocol?: CallerProtocol;
   /** If true, the client is sent the member addresses whenever they change. */
   readonly followsMembers?: boolean;
   /**
@@ -371,6 +384,12 @@ interface BookmarkOnTouchRequest {
   readonly type: 'bookmarkOnTouch';
 }
 
+/** Sets the label under which the connection is listed as a caller. It gets no response. */
+interface LabelRequest {
+  readonly type: 'label';
+  readonly label: string;
+}
+
 /**
  * Heartbeat of a managed health check whose result has not changed. It restarts the check's TTL at
  * the leader without a log entry, and has the outcome `done` once a quorum has confirmed that
@@ -437,6 +456,7 @@ export type Request =
   | ReadRequest
   | TouchRequest
   | BookmarkOnTouchRequest
+  | LabelRequest
   | CheckHeartbeatRequest
   | CallsReport
   | PollsReport

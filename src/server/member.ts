@@ -13,11 +13,16 @@ import type { MemberId } from '../model/id-types.js';
 import { qualifyName, resolveNamespaceRoot } from '../model/namespace.js';
 import type { PeerMessage, RememberedProgress } from '../model/peer-messages.js';
 import type { Configuration } from '../model/raft-log.js';
+import type { CallerCounts } from '../model/subscribers.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../raft/raft.js';
 import type { MemberStorage } from '../storage/open-storage.js';
 import type { LogStore } from '../storage/wal.js';
 import type { CheckpointRequest, Transport, TransportHandler } from '../transport/transport.js';
-import { listSubscribers } from './clients/subscriber-status.js';
+import {
+  countSubscribers,
+  listSubscribers,
+  type TrackedCaller,
+} from './clients/subscriber-status.js';
 import { createConditionLogger } from './condition-logger.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import type { DiskSpace } from './disk/disk-space.js';
@@ -88,6 +93,8 @@ export class Member implements Service, TransportHandler {
   readonly #startedAtMs: number;
   readonly #disk;
   readonly #ticks: TickScheduler;
+  /** Each entry belongs to an open stream, so the limits on streams bound this set. */
+  readonly #trackedCallers = new Set<TrackedCaller>();
   #lastSettledConfig: Configuration | undefined;
   #isLeaving = false;
   #isStepScheduled = false;
@@ -224,11 +231,25 @@ export class Member implements Service, TransportHandler {
     return this.core.members();
   }
 
-  callers: Service['callers'] = (request) => {
+  callers: Service['callers'] = (request) =>
+    listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs());
+
+  countCallers(): CallerCounts {
+    return countSubscribers(this.#subscriberDeps, this.#deps.clock.nowMs());
+  }
+
+  trackCaller: Service['trackCaller'] = (principal, getStatus) => {
+    const caller = { principal, getStatus };
+    this.#trackedCallers.add(caller);
+    return () => void this.#trackedCallers.delete(caller);
+  };
+
+  get #subscriberDeps() {
     const { state, clients } = this.core.parts;
     const { connections, watches } = clients;
-    return listSubscribers({ state, connections, watches }, request, this.#deps.clock.nowMs());
-  };
+    const { hasQuorum } = this.core;
+    return { state, connections, watches, hasQuorum, trackedCallers: this.#trackedCallers };
+  }
 
   calls: Service['calls'] = (...args) => this.core.parts.clients.calls.read(...args);
 

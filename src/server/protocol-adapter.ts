@@ -171,6 +171,8 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     leaderContact: () => service.leaderContact(),
     members: () => service.members(),
     callers: (request) => service.callers(request),
+    trackCaller: ({ identities }, getStatus) =>
+      service.trackCaller({ identities, namespace }, getStatus),
     calls: (request, { identities }) => service.calls(request, { identities, namespace }),
     timeline: (...args) => service.timeline(...args),
     changeMembers: (request, timeoutMs, respond) =>

@@ -238,8 +238,8 @@ function CallersTab({ view }: { readonly view: ServiceView }) {
       )}
       {callers.length === 0 ? (
         <p class="empty">
-          <b>No client is watching {service.name}.</b> Clients that use HTTP, DNS or a proxy are not
-          listed here.
+          <b>No client is watching {service.name}.</b> Clients that poll, or use DNS or a proxy, are
+          not listed here.
         </p>
       ) : (
         <table>

@@ -117,7 +117,9 @@ export function addServices(program: Command): void {
       warnIfIncomplete(results);
       const rows = sortStalestFirst(members).slice(0, limit);
       await printRows(rows, output, { row: toCallerJson, columns: CALLER_COLUMNS });
-      if (!isDataFormat(output)) note(describeCounts(members));
+      if (isDataFormat(output)) return;
+      for (const line of rows.flatMap(describeRejectedUpdate)) note(line);
+      note(describeCounts(members));
     })
     .examples([
       ['web', 'clients that watch web, the most outdated first'],
@@ -476,6 +478,7 @@ interface CallerRow extends api.Caller {
 
 const CALLER_COLUMNS: readonly Column<CallerRow>[] = [
   { title: 'CALLER', value: ({ label, identities }) => label || identities.join(' ') },
+  { title: 'PROTOCOL', value: describeProtocol },
   { title: 'MEMBER', value: (row) => row.member },
   {
     title: 'STATE',
@@ -503,6 +506,17 @@ function describeCounts(members: readonly Pick<api.MemberCallers, 'counts'>[]): 
   return `${count(callerCount, 'caller')}: ${parts.join(', ')}`;
 }
 
+function describeProtocol({ protocol, userAgent }: api.Caller): string {
+  return userAgent === '' ? protocol : `${protocol} (${userAgent})`;
+}
+
+function describeRejectedUpdate({ name, rejectedUpdate }: api.Caller): string[] {
+  if (rejectedUpdate === undefined) return [];
+  const { resourceType, reason, time } = rejectedUpdate;
+  const ago = describeAgo(time, Date.now());
+  return [printable(`${name} rejected a ${resourceType} update ${ago}: ${reason}`)];
+}
+
 function describeWatched({ services, watches }: api.Caller): string {
   const otherWatches = watches - services.length;
   return [...services, ...(otherWatches > 0 ? [`and ${otherWatches} more`] : [])].join(', ');
@@ -511,6 +525,7 @@ function describeWatched({ services, watches }: api.Caller): string {
 function toCallerJson(row: CallerRow): object {
   return {
     ...pick(row, 'member', 'label', 'identities', 'session', 'state', 'behindMs', 'services'),
-    watches: row.watches,
+    ...pick(row, 'watches', 'name', 'protocol', 'userAgent'),
+    rejectedUpdate: row.rejectedUpdate && withIsoTime(row.rejectedUpdate),
   };
 }

@@ -24,7 +24,12 @@ export type {
   PeerProbe,
   SlowRequest,
 } from '../../model/diagnostics.js';
-export type { Caller, CallerState } from '../../model/subscribers.js';
+export type {
+  Caller,
+  CallerProtocol,
+  CallerState,
+  RejectedUpdate,
+} from '../../model/subscribers.js';
 
 /** Options for `Diagnosis.slowRequests`. */
 export interface SlowRequestsOptions extends MemberCallOptions {

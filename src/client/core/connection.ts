@@ -284,6 +284,8 @@ export class Connection {
         ackedSeq,
         touch,
         ...(bookmarkOnTouch && { bookmarkOnTouch }),
+        // A client that only watches has no session that could carry its label.
+        ...(operations.some(({ watch }) => watch !== undefined) && { label: this.#options.label }),
       });
     }
   }

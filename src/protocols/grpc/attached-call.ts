@@ -19,7 +19,7 @@ export abstract class AttachedCall implements CallSink, LongCall {
   constructor(
     context: GrpcContext,
     call: ServerCall<unknown, never>,
-    options: Pick<AttachOptions, 'ordered' | 'followsMembers'> = { ordered: false },
+    options: Pick<AttachOptions, 'ordered' | 'followsMembers' | 'protocol'> = { ordered: false, protocol: 'grpc' },
   ) {
     this.context = context;
     this.writer = new StreamWriter(

@@ -4,6 +4,7 @@
  * guarantees their order; this class only tracks pending requests and enforces limits. An invalid
  * operation gets an error response; only a malformed frame closes the stream.
  */
+
 import {
   CATALOG_OPERATIONS,
   parseInstanceFilter,
@@ -26,7 +27,7 @@ import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree-operations.js';
 import { SharedFilter } from '../../catalog/shared-watch-filter.js';
 import type * as wire from '../../gen/index.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { ATTACHMENT_REQUESTS_MAX, SLOW_REQUEST_MS } from '../../model/limits.js';
+import { ATTACHMENT_REQUESTS_MAX, SESSION_LABEL_BYTES_MAX, SLOW_REQUEST_MS } from '../../model/limits.js';
 import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toWireMs } from '../../rpc/proto-conversions.js';
@@ -64,7 +65,7 @@ export class SessionStream extends AttachedCall {
   #lastCompletedWrites = 0;
 
   constructor(context: GrpcContext, call: Call) {
-    super(context, call, { ordered: true, followsMembers: true });
+    super(context, call, { ordered: true, followsMembers: true, protocol: 'sdk' });
     const sourceAddress = getPeerAddress(call);
     this.#sourceAddress = sourceAddress;
     this.#caller = {
@@ -107,9 +108,12 @@ export class SessionStream extends AttachedCall {
     if (frame instanceof MalformedRequest) return this.fail(frame.error);
     if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
+    if (Buffer.byteLength(frame.label) > SESSION_LABEL_BYTES_MAX)
+      return this.fail(invalidArgument(`label must be at most ${SESSION_LABEL_BYTES_MAX} bytes`));
     const requests: Request[] = [];
     const previousPendingCount = this.#pending.size;
     const now = this.context.deps.nowMs();
+    if (frame.label !== '') requests.push({ type: 'label', label: frame.label });
     if (frame.bookmarkOnTouch) requests.push(BOOKMARK_ON_TOUCH);
     for (const operation of frame.operations) this.#accept(operation, requests, now);
     const error = this.#acknowledge(frame.ackedSeq);

@@ -150,6 +150,11 @@ export class EventStream {
     return this.#isFull;
   }
 
+  /** When the send buffer became full, or undefined if it is not full. */
+  get fullSinceMs(): number | undefined {
+    return this.#isFull ? this.#fullSinceMs : undefined;
+  }
+
   /**
    * Writes one or more events, each with its terminating blank line, or a chunk of an event whose
    * remainder follows once the buffer drains.

@@ -293,7 +293,12 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     // ZooKeeper clients authenticate only after they have a session, so the member opens it under
     // its own identity.
     const identities = [LOCAL_MEMBER_IDENTITY, ...identity.names];
-    const attachOptions = { identities, ordered: true, hidesSuspects: true };
+    const attachOptions = {
+      identities,
+      ordered: true,
+      hidesSuspects: true,
+      protocol: 'zookeeper',
+    } as const;
     this.#attachment = this.#context.service.attach(attachOptions, this);
     this.#handshake = new Handshake(this.#context, connectRequest, identity);
     const readOnlyClient = this.#handshake.begin(this.#attachment);

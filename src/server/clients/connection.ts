@@ -83,6 +83,9 @@ export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
   readonly isInternal: boolean;
+  readonly protocol: AttachOptions['protocol'];
+  /** The label that the client sent on this connection. Its session may have one too. */
+  label = '';
   /** The member addresses that were last sent to this client. */
   members: MemberAddresses | undefined;
   /** If true, bookmarks accompany heartbeat acknowledgements instead of being sent periodically. */
@@ -129,6 +132,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.ordered = options.ordered;
     this.followsMembers = options.followsMembers === true;
     this.isInternal = options.isInternal === true;
+    this.protocol = options.protocol;
     this.#deliveredAtMs = options.openedAtMs;
     this.#sink = sink;
     this.#handler = handler;

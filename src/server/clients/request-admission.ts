@@ -144,6 +144,9 @@ export class RequestAdmission {
       case 'bookmarkOnTouch':
         connection.bookmarksOnTouch = true;
         return;
+      case 'label':
+        connection.label = request.label;
+        return;
       case 'checkHeartbeat':
         return this.#checkHeartbeat(connection, request);
       case 'calls':

@@ -1,12 +1,21 @@
 /**
- * Reports which clients watch services of the default namespace on this member, and whether they
- * are up to date. Scans every connection.
+ * Reports which clients watch services on this member, and whether they are up to date. Only those
+ * of the default namespace are listed. Scans every connection.
  */
 
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
+import { NO_SESSION } from '../../model/id-types.js';
+import { resolveNamespaceRoot } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
-import type { Caller, CallerCounts, CallerState, CallersPage } from '../../model/subscribers.js';
+import type {
+  Caller,
+  CallerCounts,
+  CallerState,
+  CallerStatus,
+  CallersPage,
+} from '../../model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
-import type { Service } from '../member-api.js';
+import type { AttachOptions, Service } from '../member-api.js';
 import { getWatchedService, type WatchHub } from '../watches/watch-dispatcher.js';
 import type { ClientConnection } from './connection.js';
 
@@ -16,57 +25,109 @@ const LISTED_SERVICES_MAX = 3;
  * service.
  */
 const SCANNED_WATCHES_MAX = 1_000;
+const ADDRESS_PREFIX = 'ip:';
 
-export function countSubscribers(
-  connections: Iterable<ClientConnection>,
-  nowMs: number,
-): CallerCounts {
-  const counts = { current: 0, behind: 0, stale: 0 };
-  let behindMs = 0;
-  for (const connection of connections) {
-    if (connection.instanceWatchCount === 0) continue;
-    counts[getSubscriberState(connection)]++;
-    behindMs = Math.max(behindMs, getLagMs(connection, nowMs));
-  }
-  return { ...counts, behindMs };
+/** A client that is served from shared views. See `Service.trackCaller`. */
+export interface TrackedCaller {
+  readonly principal: Pick<AttachOptions, 'identities' | 'namespace'>;
+  getStatus(): CallerStatus;
 }
 
-interface SubscriberListDeps {
+interface SubscriberDeps {
   readonly connections: Iterable<ClientConnection>;
+  readonly trackedCallers: Iterable<TrackedCaller>;
   readonly watches: Pick<WatchHub, 'watchersOf'>;
   readonly state: State;
+  /** Without a quorum, the shared views are stale, and so are the tracked callers. */
+  readonly hasQuorum: boolean;
+}
+
+/** A subscriber of either kind. Its details are computed only if it is listed. */
+interface Subscriber extends Pick<Caller, 'state' | 'behindMs'> {
+  readonly root: string;
+  describe(): Omit<Caller, 'name' | 'state' | 'behindMs'>;
+}
+
+export function countSubscribers(deps: SubscriberDeps, nowMs: number): CallerCounts {
+  return countByState(findSubscribers(deps, '', nowMs));
 }
 
 export function listSubscribers(
-  { connections, watches, state }: SubscriberListDeps,
+  deps: SubscriberDeps,
   { service, limit }: Parameters<Service['callers']>[0],
   nowMs: number,
 ): CallersPage {
-  const watchers = service === '' ? undefined : watches.watchersOf(service);
-  const matchingConnections = [...connections].filter(
-    (connection) =>
-      connection.binding.root === ROOT &&
-      (watchers?.has(connection) ?? connection.instanceWatchCount > 0),
-  );
-  const laggingConnections = matchingConnections
-    .filter((connection) => getSubscriberState(connection) === 'behind')
-    .sort((a, b) => getLagMs(b, nowMs) - getLagMs(a, nowMs));
-  const withState = (callerState: CallerState) =>
-    matchingConnections.filter((connection) => getSubscriberState(connection) === callerState);
-  const worstFirst = [...withState('stale'), ...laggingConnections, ...withState('current')];
-  const callers = worstFirst
+  const subscribers = findSubscribers(deps, service, nowMs).filter(({ root }) => root === ROOT);
+  const callers = subscribers
+    .sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs)
     .slice(0, limit)
-    .map((connection) => toSubscriberInfo(connection, state, nowMs));
-  return { counts: countSubscribers(matchingConnections, nowMs), callers };
+    .map(({ state, behindMs, describe }) => {
+      const details = describe();
+      return { ...details, name: getCallerName(details), state, behindMs };
+    });
+  return { counts: countByState(subscribers), callers };
 }
 
-function getSubscriberState({ isStale, behindSinceMs }: ClientConnection): CallerState {
-  if (isStale) return 'stale';
-  return behindSinceMs === undefined ? 'current' : 'behind';
+const WORST_FIRST: readonly CallerState[] = ['stale', 'behind', 'current'];
+const rank = ({ state }: Subscriber): number => WORST_FIRST.indexOf(state);
+
+function countByState(subscribers: readonly Subscriber[]): CallerCounts {
+  const counts = { current: 0, behind: 0, stale: 0, behindMs: 0 };
+  for (const { state, behindMs } of subscribers) {
+    counts[state]++;
+    counts.behindMs = Math.max(counts.behindMs, behindMs);
+  }
+  return counts;
 }
 
-function getLagMs({ behindSinceMs = Number.POSITIVE_INFINITY }: ClientConnection, nowMs: number) {
-  return Math.max(0, nowMs - behindSinceMs);
+/** Returns the subscribers of a service, or of any service if the name is empty. */
+function findSubscribers(deps: SubscriberDeps, service: string, nowMs: number): Subscriber[] {
+  const watchers = service === '' ? undefined : deps.watches.watchersOf(service);
+  const subscribers: Subscriber[] = [];
+  for (const connection of deps.connections) {
+    const { protocol, isStale, behindSinceMs, binding } = connection;
+    const isWatching = watchers?.has(connection) ?? connection.instanceWatchCount > 0;
+    if (protocol === undefined || !isWatching) continue;
+    subscribers.push({
+      ...getFreshness(isStale, behindSinceMs, nowMs),
+      root: binding.root,
+      describe: () => ({ protocol, ...describeConnection(connection, deps.state) }),
+    });
+  }
+  for (const { principal, getStatus } of deps.trackedCallers) {
+    const { services, behindSinceMs, ...details } = getStatus();
+    if (service === '' ? services.size === 0 : !services.has(service)) continue;
+    subscribers.push({
+      ...getFreshness(!deps.hasQuorum, behindSinceMs, nowMs),
+      root: resolveNamespaceRoot(principal),
+      describe: () => ({
+        ...details,
+        identities: principal.identities,
+        session: NO_SESSION,
+        services: [...services].slice(0, LISTED_SERVICES_MAX),
+        watches: services.size,
+      }),
+    });
+  }
+  return subscribers;
+}
+
+function getFreshness(
+  isStale: boolean,
+  behindSinceMs: number | undefined,
+  nowMs: number,
+): Pick<Caller, 'state' | 'behindMs'> {
+  const behindMs = Math.max(0, nowMs - (behindSinceMs ?? nowMs));
+  if (isStale) return { state: 'stale', behindMs };
+  return { state: behindSinceMs === undefined ? 'current' : 'behind', behindMs };
+}
+
+function getCallerName({ label, identities }: Pick<Caller, 'label' | 'identities'>): string {
+  const address = identities.find((identity) => identity.startsWith(ADDRESS_PREFIX)) ?? '';
+  const credentials = identities.filter(
+    (identity) => identity !== address && identity !== LOCAL_MEMBER_IDENTITY,
+  );
+  return label || credentials.join(' ') || address.slice(ADDRESS_PREFIX.length);
 }
 
 function listWatchedServices({ watches }: ClientConnection): ReadonlySet<string> {
@@ -80,14 +141,13 @@ function listWatchedServices({ watches }: ClientConnection): ReadonlySet<string>
   return services;
 }
 
-function toSubscriberInfo(connection: ClientConnection, { tree }: State, nowMs: number): Caller {
+function describeConnection(connection: ClientConnection, { tree }: State) {
   const { identities, session } = connection.binding;
   return {
     identities,
     session,
-    label: tree.sessionInfo(session)?.label ?? '',
-    state: getSubscriberState(connection),
-    behindMs: getLagMs(connection, nowMs),
+    label: tree.sessionInfo(session)?.label ?? connection.label,
+    userAgent: '',
     services: [...listWatchedServices(connection)].slice(0, LISTED_SERVICES_MAX),
     watches: connection.instanceWatchCount,
   };

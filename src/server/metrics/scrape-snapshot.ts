@@ -19,7 +19,6 @@ import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic } from '../../transport/transport.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
 import { COUNTER_BY_STATE, type InstanceCounts } from '../clients/instance-counts.js';
-import { countSubscribers } from '../clients/subscriber-status.js';
 import type { ConnectionLimiter, Traffic } from '../connection-limiter.js';
 import type { DepartureCount } from '../events/recent-events.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
@@ -177,7 +176,7 @@ export function createSnapshotReader(
       health,
       departures: core.parts.recent.departures.list(counts.instances.map(({ service }) => service)),
       calls: readCallStats(core.parts.clients.calls),
-      callers: countSubscribers(core.parts.clients.connections, clock.nowMs()),
+      callers: member.countCallers(),
       failureTolerance: computeFailureTolerance(member),
       membersMissing: member.members().filter((view) => !isHealthyMember(view)).length,
       expiringTokens: tree.expiringTokens(clock.wallMs()).length,

@@ -73,7 +73,10 @@ class InProcessClient {
   constructor(member: RunningMember) {
     const deliver = (batch: readonly Delivery[]) => void this.deliveries.push(...batch);
     const sink = { deliver, unsentBytes: () => this.bufferedBytes };
-    this.#attachment = member.service.attach({ identities: [], ordered: true }, sink);
+    this.#attachment = member.service.attach(
+      { identities: [], ordered: true, protocol: 'sdk' },
+      sink,
+    );
   }
 
   write(body: CommandBody): number {

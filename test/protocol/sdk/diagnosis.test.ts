@@ -22,7 +22,7 @@ beforeAll(async () => {
   ];
   await cluster.connect({ token: admin }).admin.access.setMode('enforce');
   operator = cluster.connect({ token: operatorToken });
-  reader = cluster.connect({ token: readerToken });
+  reader = cluster.connect({ token: readerToken, label: 'checkout' });
 });
 
 afterAll(() => cluster.close());
@@ -36,6 +36,7 @@ test('an operator can list recent cluster events and the clients that watch a se
   expect(events).toContainEqual(expect.objectContaining({ type: 'joined', names: ['web/one'] }));
   const { callers } = await diagnosis.callers({ service: 'web' });
   expect(callers[0]!.identities).toContain('token:caller');
+  expect(callers).toMatchObject([{ name: 'checkout', protocol: 'sdk', session: 0 }]);
 });
 
 test('a client with only read permission is denied all diagnostics', async () => {

@@ -50,6 +50,7 @@ export function createFakeMemberContext(
     callers: () => {
       throw new Error('the fake member cannot list subscribers');
     },
+    trackCaller: () => () => {},
     calls: () => ({
       services: [],
       instances: [],

@@ -263,6 +263,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
           }))
         : [],
       callers: ['basket', 'web-edge', 'mail'].map((caller, i) => ({
+        protocol: 'sdk',
         name: caller,
         address: `10.0.1.${i + 1}`,
         isBehind: i === 2,

@@ -3,6 +3,7 @@
  * change. All clients that watch or poll the service share one cached state, and each reads at its
  * own pace. A client that falls behind gets the missed changes, or a resync snapshot.
  */
+
 import type { ViewSubscription } from '../../../api/cache/materializer.js';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import {
@@ -14,10 +15,11 @@ import {
 } from '../../../catalog/effective-instances.js';
 import type { InstanceChange } from '../../../catalog/instance-changes.js';
 import { matchesFilter } from '../../../catalog/instance-filter.js';
+import { truncateOutput } from '../../../health/check-output.js';
 import type { Time } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../../model/instance.js';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
+import { CALLER_TEXT_BYTES_MAX, HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
 import { toSettingsMessage } from '../../../rpc/proto-conversions.js';
 import { toJson } from '../../../rpc/proto-json.js';
 import { getAgeHeader } from '../response-writer.js';
@@ -41,6 +43,7 @@ export function streamService(
   try {
     const subscription = deps.catalogCache.watch(c.req.param('service')!, principal, () => flush());
     stream.signal.addEventListener('abort', () => subscription.stop(), { once: true });
+    trackCaller(c, deps, stream);
     waitUntilCaughtUp(subscription, encoder, env).then(({ staleMs }) => {
       const { age } = getAgeHeader(staleMs);
       if (age !== undefined && !c.env.outgoing!.headersSent) c.env.outgoing!.setHeader('age', age);
@@ -54,6 +57,18 @@ export function streamService(
     fail(error);
   }
   return stream.response;
+}
+
+/** Lists the client among the callers of its service until the stream ends. */
+function trackCaller(c: Request, { context }: DiscoveryDeps, stream: EventStream): void {
+  if (context.service === undefined) return;
+  const services = new Set([c.req.param('service')!]);
+  const userAgent = truncateOutput(c.req.header('user-agent') ?? '', CALLER_TEXT_BYTES_MAX);
+  const untrack = context.service.trackCaller(getPrincipal(c), () => {
+    return { protocol: 'sse', label: '', userAgent, services, behindSinceMs: stream.fullSinceMs };
+  });
+  if (stream.signal.aborted) untrack();
+  else stream.signal.addEventListener('abort', untrack, { once: true });
 }
 
 /**

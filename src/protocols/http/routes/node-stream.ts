@@ -56,7 +56,11 @@ class ValueStream implements CallSink {
     this.#clusterEpoch = clusterEpoch;
     const principal = getPrincipal(c);
     this.#stream = new EventStream(c, streams);
-    this.#attachment = attachIsolated(context, { ...principal, ordered: false }, this);
+    this.#attachment = attachIsolated(
+      context,
+      { ...principal, ordered: false, protocol: 'sse' },
+      this,
+    );
     this.#stream.onDrained = () => this.#attachment.drained();
     this.#stream.signal.addEventListener('abort', () => this.#closeAttachment(), { once: true });
     this.#attachment.submit([watch]);

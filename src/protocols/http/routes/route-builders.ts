@@ -34,7 +34,8 @@ export type MessageName = keyof Messages & string;
 
 /** The dependencies of the discovery routes, which members and agents both serve. */
 export interface DiscoveryDeps {
-  readonly context: Pick<CallContext, 'deps' | 'onFault'>;
+  /** An agent has no `service`, and does not list its callers. */
+  readonly context: Pick<CallContext, 'deps' | 'onFault'> & Partial<Pick<CallContext, 'service'>>;
   readonly catalogCache: Pick<
     CatalogCache,
     'read' | 'waitForChange' | 'waitForAnyChange' | 'watch'

@@ -182,18 +182,15 @@ async function listCallers(
   const reportedCallers = [localResponse, ...responses].flatMap(
     ({ callers }) => callers as readonly Caller[],
   );
-  // Omit callers without an address. Those are the member's own watches on behalf of HTTP clients,
-  // including the web UI.
-  const externalCallers = reportedCallers.filter(({ identities }) => identities.some(isAddress));
   const isBehind = ({ state }: Caller): boolean => state !== 'current';
-  const callers = externalCallers
+  const callers = reportedCallers
     .sort((a, b) => Number(isBehind(b)) - Number(isBehind(a)))
     .slice(0, UI_ROWS_MAX)
     .map((caller) => {
       const address = caller.identities.find(isAddress) ?? '';
       return {
-        name:
-          caller.label || caller.identities.filter((identity) => !isAddress(identity)).join(' '),
+        name: caller.name,
+        protocol: caller.protocol,
         address: address.slice(3),
         isBehind: isBehind(caller),
       };
