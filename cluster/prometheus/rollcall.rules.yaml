@@ -79,7 +79,7 @@ groups:
         expr: sum by (cluster, service) (rate(rollcall_service_calls_total{job="rollcall"}[2m]))
       - record: rollcall:service_failing
         expr: |
-          sum by (cluster, service) (rate(rollcall_service_calls_total{job="rollcall", result="error"}[2m]))
+          sum by (cluster, service) (rate(rollcall_service_calls_total{job="rollcall", result!="ok"}[2m]))
             / rollcall:service_calls
       - record: rollcall:service_p99_seconds
         expr: |
@@ -165,7 +165,7 @@ groups:
         expr: |
           rollcall:service_p99_seconds > 1
           and rollcall:service_p99_seconds > 3 * quantile_over_time(0.5, rollcall:service_p99_seconds[1d])
-          and rollcall:service_calls >= 2
+          and sum by (cluster, service) (rate(rollcall_service_call_seconds_bucket{job="rollcall", le="+Inf"}[2m])) >= 2
         for: 10m
         labels: { severity: page }
         annotations:

@@ -10,6 +10,7 @@ import {
   type CallStatsRow,
   type SplitReport,
   sumCallResults,
+  summarizeCallTimes,
 } from '../model/call-stats.js';
 import { invalidArgument, type RollcallError } from '../model/errors.js';
 import { CALLS_INSTANCE_MINUTES, CALLS_MINUTES, CALLS_ROWS_MAX } from '../model/limits.js';
@@ -72,7 +73,7 @@ function fromCallsRow({ name, time, callers, times }: wire.CallsRow): CallStatsR
 export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsResponse {
   const mergeBusiestRows = (rows: readonly CallStatsRow[]) =>
     mergeRows(rows)
-      .sort((a, b) => b.times.count - a.times.count)
+      .sort((a, b) => b.times.allCalls - a.times.allCalls)
       .slice(0, CALLS_ROWS_MAX);
   return {
     services: mergeBusiestRows(pages.flatMap(({ services }) => services)),
@@ -144,8 +145,5 @@ function toCallsResponse(
 function toCallsRow({ name, time, callers, times: row }: CallStatsRow): Outgoing<wire.CallsRow> {
   const times = new CallTimes();
   times.merge(row);
-  const { count: requests, failures, maxUs } = times;
-  const [medianMs, p99Ms] = [times.quantileMs(0.5), times.quantileMs(0.99)];
-  const stats = { requests, failures, medianMs, p99Ms, maxMs: maxUs / 1_000 };
-  return { name, time, callers, ...stats, times: times.row };
+  return { name, time, callers, ...summarizeCallTimes(times), times: times.row };
 }

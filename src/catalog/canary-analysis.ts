@@ -12,6 +12,7 @@ import type { CallSummary, Rollout, RolloutLimits } from '../model/rollout.js';
 import {
   clientErrorShare,
   computeSharedResults,
+  countTimed,
   deviance,
   failureDeviance,
   RESPONSES_MIN,
@@ -155,6 +156,8 @@ function countResponses(samples: readonly Sample[], hasManyIdentities: boolean):
  */
 interface Sample {
   readonly requests: number;
+  /** The requests that are not untimed. Only they are evaluated for latency and 4xx responses. */
+  readonly timed: number;
   readonly failures: number;
   readonly expectedFailures: number;
   readonly clientErrors: number;
@@ -204,7 +207,10 @@ function buildSamples(
     const reference = references[i]!;
     const { counts } = reference;
     const { requests, failures, clientErrors } = report.new;
+    const timed = requests - (report.new.times.untimedCalls ?? 0);
+    const { clientErrorShare: referenceShare } = reference;
     const points = limits.clientErrorPoints;
+    const comparesClientErrors = points !== 'off' && referenceShare !== undefined;
     // With only one or two caller identities, use the estimates of all of them, because a user who
     // gets 4xx responses may reach the two versions through different callers.
     const sources = hasManyIdentities ? [movedErrors[i]!] : movedErrors;
@@ -213,24 +219,35 @@ function buildSamples(
     return {
       requests,
       failures,
-      expectedFailures: (requests * counts.failures) / Math.max(1, counts.requests),
-      clientErrors: points === 'off' ? 0 : clientErrors,
-      clientErrorLimit:
-        points === 'off'
-          ? requests
-          : (requests * (100 * reference.clientErrorShare + points)) / 100,
+      timed,
+      expectedFailures: computeExpectedFailures(requests, timed, counts),
+      clientErrors: comparesClientErrors ? clientErrors : 0,
+      clientErrorLimit: comparesClientErrors
+        ? (timed * (100 * referenceShare + points)) / 100
+        : timed,
       // If this caller sends no requests to the old version, it may be a single user who was moved
       // to the new one, so excuse as many of its 4xx responses as possible.
       movedClientErrors:
-        report.old.requests === 0
+        countTimed(oldSummaries[i]!) === 0
           ? maxShiftedClientErrors
-          : Math.min(maxShiftedClientErrors, minShiftedClientErrors + requests / 2),
+          : Math.min(maxShiftedClientErrors, minShiftedClientErrors + timed / 2),
       slow: countSlow(report.new, reference, limits),
       referenceRequests: counts.requests,
       referencePart:
         counts === sharedResults ? counts.requests / sharedReferenceCount : counts.requests,
     };
   });
+}
+
+/**
+ * Returns the failures to expect at the old version's rates. Untimed requests count client errors as
+ * failures, so these are added for the untimed requests beyond the reference's share of them.
+ */
+function computeExpectedFailures(requests: number, timed: number, reference: CallSummary): number {
+  const referenceRequests = Math.max(1, reference.requests);
+  const extraUntimed = Math.max(0, (requests * countTimed(reference)) / referenceRequests - timed);
+  const failures = (requests * reference.failures) / referenceRequests;
+  return failures + extraUntimed * clientErrorShare(reference);
 }
 
 /**
@@ -241,11 +258,11 @@ function buildSamples(
  */
 function movedClientErrors(oldResults: CallSummary, baselineResults: CallSummary) {
   const share = clientErrorShare(baselineResults);
-  if (share === 0 || oldResults.requests === 0) return { certain: 0, possible: 0 };
-  const clientErrorDrop = share * oldResults.requests - oldResults.clientErrors;
+  const timed = countTimed(oldResults);
+  if (share === 0 || timed === 0) return { certain: 0, possible: 0 };
+  const clientErrorDrop = share * timed - oldResults.clientErrors;
   const standardError =
-    oldResults.requests *
-    Math.sqrt(share * (1 - share) * (1 / oldResults.requests + 1 / baselineResults.requests));
+    timed * Math.sqrt(share * (1 - share) * (1 / timed + 1 / countTimed(baselineResults)));
   const margin = Math.sqrt(SUSPICIOUS_DEVIANCE) * standardError;
   return {
     certain: clientErrorDrop >= margin ? clientErrorDrop : 0,
@@ -294,6 +311,7 @@ function buildPools(samples: readonly Sample[], hasManyIdentities: boolean): rea
 
 const EMPTY_SAMPLE: Sample = {
   requests: 0,
+  timed: 0,
   failures: 0,
   expectedFailures: 0,
   clientErrors: 0,
@@ -311,6 +329,7 @@ function addSample(pool: Sample, sample: Sample, weight: number): Sample {
   const referencePart = field('referencePart');
   return {
     requests: field('requests'),
+    timed: field('timed'),
     failures: field('failures'),
     expectedFailures: field('expectedFailures'),
     clientErrors: field('clientErrors'),
@@ -323,7 +342,7 @@ function addSample(pool: Sample, sample: Sample, weight: number): Sample {
 }
 
 function isSuspicious(sample: Sample, metric: Metric, thresholdCorrection: number): boolean {
-  const { requests, failures, clientErrors, clientErrorLimit, slow } = sample;
+  const { requests, timed, failures, clientErrors, clientErrorLimit, slow } = sample;
   if (metric === 'failures') {
     const isFrequent =
       failures >= SUSPICIOUS_COUNT_MIN && failures >= FEW_FAILURES_RATE_MIN * requests;
@@ -331,7 +350,7 @@ function isSuspicious(sample: Sample, metric: Metric, thresholdCorrection: numbe
     return failureEvidence(sample) >= SUSPICIOUS_DEVIANCE + thresholdCorrection;
   }
   const [count, limit] =
-    metric === 'latency' ? [slow, requests / 2] : [clientErrors, clientErrorLimit];
+    metric === 'latency' ? [slow, timed / 2] : [clientErrors, clientErrorLimit];
   return (
     count >= SUSPICIOUS_COUNT_MIN &&
     count >= limit &&
@@ -340,13 +359,13 @@ function isSuspicious(sample: Sample, metric: Metric, thresholdCorrection: numbe
 }
 
 function isProven(sample: Sample, metric: Metric, isWarm: boolean): boolean {
-  const { requests, failures, clientErrors, clientErrorLimit, movedClientErrors, slow } = sample;
+  const { timed, failures, clientErrors, clientErrorLimit, movedClientErrors, slow } = sample;
   if (metric === 'failures')
     return failures >= PROVEN_FAILURES_MIN && failureEvidence(sample) >= SIGNIFICANT_DEVIANCE;
-  if (!isWarm || requests < PROVEN_RESPONSES_MIN) return false;
+  if (!isWarm || timed < PROVEN_RESPONSES_MIN) return false;
   const evidence =
     metric === 'latency'
-      ? excessEvidence(sample, slow, requests / 2)
+      ? excessEvidence(sample, slow, timed / 2)
       : excessEvidence(sample, clientErrors - movedClientErrors, clientErrorLimit);
   return evidence >= SIGNIFICANT_DEVIANCE;
 }
@@ -363,7 +382,7 @@ function failureEvidence(sample: Sample): number {
  * derived.
  */
 function excessEvidence(
-  { requests, referenceRequests }: Sample,
+  { timed: requests, referenceRequests }: Sample,
   count: number,
   limit: number,
 ): number {

@@ -55,7 +55,20 @@ interface OldReport {
 export function summarize({ requests, failures, clientErrors, times }: CallResults): CallSummary {
   const histogram = new CallTimes();
   histogram.merge(times);
-  return { requests, failures, clientErrors, medianMs: histogram.quantileMs(0.5) };
+  const counts = { requests, failures, clientErrors };
+  return withUntimed({ ...counts, medianMs: histogram.quantileMs(0.5) }, histogram.untimedCalls);
+}
+
+/** Sets a summary's number of untimed requests. It has no median if there are no others. */
+function withUntimed(summary: CallSummary, untimed = 0): CallSummary {
+  if (untimed === 0) return summary;
+  const medianMs = untimed < summary.requests ? summary.medianMs : undefined;
+  return { ...summary, medianMs, untimed };
+}
+
+/** Returns the number of requests whose latency is known, and whether they were client errors. */
+export function countTimed({ requests, untimed = 0 }: CallSummary): number {
+  return Math.max(0, requests - untimed);
 }
 
 /**
@@ -79,8 +92,8 @@ export function initialBaseline(
   recentCalls: (CallSummary & { readonly callers: number }) | undefined,
   reports: readonly OldReport[],
 ): Baseline {
-  const { requests, failures, clientErrors, medianMs } = recentCalls ?? NO_RESULTS;
-  const sharedResults = { requests, failures, clientErrors, medianMs };
+  const { requests, failures, clientErrors, medianMs, untimed } = recentCalls ?? NO_RESULTS;
+  const sharedResults = withUntimed({ requests, failures, clientErrors, medianMs }, untimed);
   const identities = Math.max(recentCalls?.callers ?? 0, reports.length);
   return updateBaseline({ shared: sharedResults, byIdentity: [], identities }, reports, identities);
 }
@@ -114,7 +127,7 @@ export function updateBaseline(
   }
   const outlierScore = (identityResults: CallSummary): number =>
     Number(failsMore(identityResults, sharedResults)) +
-    Number(identityResults.medianMs > 1.5 * sharedResults.medianMs) +
+    Number((identityResults.medianMs ?? 0) > 1.5 * (sharedResults.medianMs ?? 0)) +
     Number(clientErrorShare(identityResults) > clientErrorShare(sharedResults) + 0.1);
   const byIdentity = [...resultsByIdentity.values()]
     .filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN)
@@ -137,12 +150,13 @@ function accumulate(currentResults: CallSummary, earlierResults: CallSummary): C
       clientErrorDeviance(currentResults, earlierResults),
     ) >= SIGNIFICANT_DEVIANCE;
   if (hasChanged) return currentResults;
-  return {
+  const merged = {
     requests: currentResults.requests + earlierResults.requests,
     failures: currentResults.failures + earlierResults.failures,
     clientErrors: currentResults.clientErrors + earlierResults.clientErrors,
-    medianMs: currentResults.medianMs,
+    medianMs: currentResults.medianMs ?? earlierResults.medianMs,
   };
+  return withUntimed(merged, (currentResults.untimed ?? 0) + (earlierResults.untimed ?? 0));
 }
 
 function preferCurrent(currentResults: CallSummary, earlierResults: CallSummary): CallSummary {
@@ -167,38 +181,44 @@ export function computeSharedResults(
   if (activeSummaries.length < Math.min(oldSummaries.length, 3)) return previousBaseline.shared;
   if (activeSummaries.length <= 1)
     return preferCurrent(activeSummaries[0] ?? NO_RESULTS, previousBaseline.shared);
-  const weightCap = secondLargest(activeSummaries.map(({ requests }) => requests));
-  const computeTrimmedMean = (metric: (old: CallSummary) => number) => {
-    const allSamples = activeSummaries.map((old) => ({
-      value: metric(old),
-      weight: Math.min(old.requests, weightCap),
-    }));
-    const trimmedSamples = allSamples
-      .sort((a, b) => a.value - b.value)
-      .slice(allSamples.length > 2 ? 1 : 0, -1);
-    const weight = sum(trimmedSamples.map((sample) => sample.weight));
-    return {
-      trimmedSamples,
-      weight,
-      mean: sum(trimmedSamples.map((sample) => sample.value * sample.weight)) / weight,
-    };
-  };
-  const { weight: requests, mean: failureRate } = computeTrimmedMean(
-    (old) => old.failures / old.requests,
+  const failureRates = computeTrimmedMean(activeSummaries, (old) => old.failures / old.requests);
+  const requests = failureRates.weight;
+  // Count the untimed requests of the same callers as the failures, which depend on them.
+  const untimed = Math.round(
+    sum(
+      failureRates.samples.map(({ old, weight }) => (weight * (old.untimed ?? 0)) / old.requests),
+    ),
   );
-  const medians = computeTrimmedMean((old) => old.medianMs);
+  const timedSummaries = activeSummaries.filter((old) => countTimed(old) > 0);
+  const medians = computeTrimmedMean(timedSummaries, (old) => old.medianMs ?? 0);
   let cumulativeWeight = 0;
-  const medianSample = medians.trimmedSamples.find(({ weight }) => {
+  const medianSample = medians.samples.find(({ weight }) => {
     cumulativeWeight += weight;
     return cumulativeWeight >= medians.weight / 2;
   });
+  const clientErrorRate = computeTrimmedMean(timedSummaries, clientErrorShare).mean;
   const currentResults = {
     requests,
-    failures: Math.round(failureRate * requests),
-    clientErrors: Math.round(computeTrimmedMean(clientErrorShare).mean * requests),
-    medianMs: medianSample!.value,
+    failures: Math.round(failureRates.mean * requests),
+    clientErrors: Math.round(clientErrorRate * (requests - untimed)),
+    medianMs: medianSample?.value,
   };
-  return preferCurrent(currentResults, previousBaseline.shared);
+  return preferCurrent(withUntimed(currentResults, untimed), previousBaseline.shared);
+}
+
+/** Returns the trimmed, weighted mean of a metric. A single caller is not trimmed. */
+function computeTrimmedMean(
+  summaries: readonly CallSummary[],
+  metric: (old: CallSummary) => number,
+) {
+  const weightCap = secondLargest(summaries.map(({ requests }) => requests)) || Infinity;
+  const sorted = summaries
+    .map((old) => ({ old, value: metric(old), weight: Math.min(old.requests, weightCap) }))
+    .sort((a, b) => a.value - b.value);
+  const samples = sorted.length < 2 ? sorted : sorted.slice(sorted.length > 2 ? 1 : 0, -1);
+  const weight = sum(samples.map((sample) => sample.weight));
+  const total = sum(samples.map((sample) => sample.value * sample.weight));
+  return { samples, weight, mean: weight === 0 ? 0 : total / weight };
 }
 
 /**
@@ -207,9 +227,10 @@ export function computeSharedResults(
  */
 export interface Reference {
   /** The counts that provide the reference failure rate and sample size. */
-  readonly counts: CallCounts;
-  readonly clientErrorShare: number;
-  /** The reference median latency. Undefined if no request to the old version is known. */
+  readonly counts: CallSummary;
+  /** Undefined if only untimed requests to the old version are known. */
+  readonly clientErrorShare: number | undefined;
+  /** The reference median latency. Undefined if no timed request to the old version is known. */
   readonly medianMs: number | undefined;
 }
 
@@ -228,25 +249,26 @@ export function selectReference(
   // Use the worst of these results as the reference, so that a caller's own small sample can relax
   // the comparison but never tighten it.
   const references = [primaryReference, ...identityResults].filter(({ requests }) => requests > 0);
+  const medians = references.flatMap(({ medianMs }) => medianMs ?? []);
+  const isUntimed = references.length > 0 && medians.length === 0;
   return {
     counts:
       identityResults.find((sample) => failsMore(sample, primaryReference)) ?? primaryReference,
-    clientErrorShare: Math.max(0, ...references.map(clientErrorShare)),
-    medianMs:
-      references.length === 0
-        ? undefined
-        : Math.max(...references.map((sample) => sample.medianMs)),
+    clientErrorShare: isUntimed ? undefined : Math.max(0, ...references.map(clientErrorShare)),
+    medianMs: medians.length === 0 ? undefined : Math.max(...medians),
   };
 }
 
-export function clientErrorShare({ requests, clientErrors }: CallSummary): number {
-  return requests === 0 ? 0 : clientErrors / requests;
+/** Returns the share of client errors among the timed requests. */
+export function clientErrorShare(summary: CallSummary): number {
+  const timed = countTimed(summary);
+  return timed === 0 ? 0 : summary.clientErrors / timed;
 }
 
 function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
-  const counts = ({ requests, clientErrors }: CallSummary) => ({
-    requests,
-    failures: clientErrors,
+  const counts = (summary: CallSummary) => ({
+    requests: countTimed(summary),
+    failures: summary.clientErrors,
   });
   return deviance(counts(a), counts(b));
 }
@@ -293,8 +315,14 @@ export function secondLargest(values: readonly number[]): number {
 
 /** Encodes a baseline as the value of the field `rollout.baseline`. */
 export function encodeBaseline({ identities, shared, byIdentity }: Baseline): string {
-  const encode = ({ requests, failures, clientErrors, medianMs }: CallSummary): string =>
-    [requests, failures, clientErrors, Math.round(medianMs * 1_000)]
+  const encode = ({
+    requests,
+    failures,
+    clientErrors,
+    medianMs = 0,
+    untimed,
+  }: CallSummary): string =>
+    [requests, failures, clientErrors, Math.round(medianMs * 1_000), ...(untimed ? [untimed] : [])]
       .map((value) => Math.min(value, FIELD_NUMBER_MAX))
       .join('/');
   const entries = byIdentity.map(
@@ -312,10 +340,13 @@ const FIELD_NUMBER_MAX = 10 ** 15 - 1;
 /** Decodes a `rollout.baseline` value that has passed settings validation. */
 export function decodeBaseline(text: string): Baseline {
   const decode = (summary: string): CallSummary => {
-    const [requests = 0, failures = 0, clientErrors = 0, medianMicros = 0] = summary
+    const [requests = 0, failures = 0, clientErrors = 0, medianMicros = 0, untimed] = summary
       .split('/')
       .map(Number);
-    return { requests, failures, clientErrors, medianMs: medianMicros / 1_000 };
+    return withUntimed(
+      { requests, failures, clientErrors, medianMs: medianMicros / 1_000 },
+      untimed,
+    );
   };
   const [identities, shared, ...entries] = text.split(' ');
   const byIdentity = entries.map((entry) => {

@@ -11,6 +11,7 @@ import type { CallSummary, Rollout, RolloutState } from '../model/rollout.js';
 import type { ServiceSettings } from '../model/settings.js';
 import { type Evaluation, evaluateStep, type Metric } from './canary-analysis.js';
 import {
+  clientErrorShare,
   decodeBaseline,
   encodeBaseline,
   RESPONSES_MIN,
@@ -170,7 +171,7 @@ function describeReports({ verdict, worse, identities, objecting, responses }: E
     return `${finding} according to ${source}, which is not enough for a rollback yet`;
   }
   if (identities === 0)
-    return 'no caller has reported; callers need the SDK and the report permission';
+    return 'no caller has reported; callers need the SDK or xDS, and the report permission';
   return `${responses} of the required ${RESPONSES_MIN} responses of the new version have been counted`;
 }
 
@@ -198,10 +199,12 @@ function describeRollback(
 }
 
 /** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
-function describeResults({ requests, failures, clientErrors, medianMs }: CallSummary): string {
+function describeResults(summary: CallSummary): string {
+  const { requests, failures, medianMs } = summary;
   if (requests === 0) return 'no calls';
   const round = (value: number) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
-  const percent = (count: number) => `${round((100 * count) / requests)} %`;
-  const failureText = `${failures} of ${requests} calls failed (${percent(failures)})`;
-  return `${failureText}, ${percent(clientErrors)} 4xx, median ${round(medianMs)} ms`;
+  const percent = (share: number) => `${round(100 * share)} %`;
+  const failureText = `${failures} of ${requests} calls failed (${percent(failures / requests)})`;
+  if (medianMs === undefined) return failureText;
+  return `${failureText}, ${percent(clientErrorShare(summary))} 4xx, median ${round(medianMs)} ms`;
 }

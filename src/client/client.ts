@@ -4,8 +4,10 @@
  * same gRPC channels to the cluster. Closing the client deregisters its instances, closes its
  * sessions and ends every iterator, leaving nothing running.
  */
+
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
+import type { ServiceReport } from '../model/call-stats.js';
 import { RollcallError } from '../model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { ROOT, validatePath } from '../model/path.js';
@@ -248,6 +250,10 @@ export class RollcallClient extends TreeCalls implements api.Client {
 
   reportPoll(service: string, intervalMs: number): void {
     this.#polls.record(service, intervalMs);
+  }
+
+  forwardCalls(report: ServiceReport): boolean {
+    return this.#callStats.forward(report);
   }
 
   async cachedServices(): Promise<readonly string[]> {

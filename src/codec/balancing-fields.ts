@@ -54,7 +54,7 @@ export const SPLIT_FIELD_NAMES = ['split.tag', 'split.weight', 'split.seed'] as 
  * Pattern of a call summary: requests, failures, client errors and the median latency in
  * microseconds, separated by slashes.
  */
-const CALL_SUMMARY_PATTERN = '\\d{1,15}(/\\d{1,15}){3}';
+const CALL_SUMMARY_PATTERN = '\\d{1,15}(/\\d{1,15}){3,4}';
 const THRESHOLD_PATTERN = /^(off|\d{1,3}(\.\d\d?)?)$/;
 
 /**

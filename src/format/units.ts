@@ -29,7 +29,8 @@ export function describeSize(bytes: number): string {
 }
 
 /** Formats a request latency with two or three significant digits: "0.25 ms", "42 ms", "1.2 s". */
-export function describeLatency(ms: number): string {
+export function describeLatency(ms: number | undefined): string {
+  if (ms === undefined) return '-';
   const round = (value: number) => (value >= 10 ? Math.round(value) : Number(value.toPrecision(2)));
   return ms < 999.5 ? `${round(ms)} ms` : `${round(ms / 1_000)} s`;
 }

@@ -18,6 +18,10 @@ export interface CallTimes {
   readonly steps: readonly number[];
   /** Number of responses with a 4xx status or its gRPC equivalent. These do not count as failures. */
   readonly clientErrors: number;
+  /** Number of calls from xDS load reports, which have no latency. No field above includes them. */
+  readonly untimedCalls: number;
+  /** Number of untimed calls that ended with any status other than OK, client errors included. */
+  readonly untimedFailures: number;
 }
 
 export interface InstanceCalls {
@@ -66,20 +70,33 @@ export interface CallsRow {
   readonly name: string;
   /** Per-minute rows only. Start of the minute, in Unix milliseconds. */
   readonly time: number;
+  /**
+   * `requests` and `failures` include untimed calls (see CallTimes). The latencies do not, and are
+   * unset if all calls are untimed.
+   */
   readonly requests: number;
   readonly failures: number;
   /**
    * Median latency in milliseconds. Estimated from histogram buckets, so it may be up to 20% too
    * high.
    */
-  readonly medianMs: number;
-  /** p99 latency in milliseconds. Estimated from histogram buckets, so it may be up to 20% too high. */
-  readonly p99Ms: number;
+  readonly medianMs: number | undefined;
+  /**
+   * p99 latency in milliseconds. Estimated from histogram buckets, so it may be up to 20% too
+   * high.
+   */
+  readonly p99Ms: number | undefined;
   /** Exact maximum latency, in milliseconds. */
-  readonly maxMs: number;
+  readonly maxMs: number | undefined;
   /** Peak number of clients that reported within one minute. Not tracked (0) for per-instance rows. */
   readonly callers: number;
   readonly times: CallTimes | undefined;
+  /** Name of the oneof field that is set. */
+  readonly medianMsKnown?: 'medianMs';
+  /** Name of the oneof field that is set. */
+  readonly p99MsKnown?: 'p99Ms';
+  /** Name of the oneof field that is set. */
+  readonly maxMsKnown?: 'maxMs';
 }
 
 /**

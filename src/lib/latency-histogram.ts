@@ -3,6 +3,9 @@
  * Its logarithmic buckets ("steps") range from 0.1 ms to one minute, with four per doubling of
  * latency. Merging is lossless. Invariant: the count, failures and maximum are exact, and a
  * quantile is accurate to within one bucket.
+ *
+ * Untimed calls, which come from xDS load reports, are counted apart from all other fields: they
+ * have no latency, and their failures include client errors.
  */
 
 const STEPS_PER_OCTAVE = 4;
@@ -28,6 +31,10 @@ export interface CallTimesRow {
    * buckets are omitted.
    */
   readonly steps: readonly number[];
+  /** Calls of which only success or failure is known. They are in no other field. Default: 0. */
+  readonly untimedCalls?: number;
+  /** The untimed calls that ended with any status other than OK. Default: 0. */
+  readonly untimedFailures?: number;
 }
 
 export const NO_CALLS: CallTimesRow = {
@@ -44,6 +51,8 @@ export class CallTimes {
   clientErrors = 0;
   sumUs = 0;
   maxUs = 0;
+  untimedCalls = 0;
+  untimedFailures = 0;
   /**
    * The non-empty histogram buckets as flat (bucket index, count) pairs. There are usually only a
    * few.
@@ -61,7 +70,10 @@ export class CallTimes {
     this.#incrementStep(findStep(us), 1);
   }
 
-  merge({ failures, clientErrors, sumUs, maxUs, steps }: CallTimesRow): void {
+  merge(row: CallTimesRow): void {
+    const { failures, clientErrors, sumUs, maxUs, steps } = row;
+    this.untimedCalls += row.untimedCalls ?? 0;
+    this.untimedFailures += row.untimedFailures ?? 0;
     this.failures += failures;
     this.clientErrors += clientErrors;
     this.sumUs += sumUs;
@@ -73,13 +85,24 @@ export class CallTimes {
     }
   }
 
+  /** The number of calls, timed or not. */
+  get allCalls(): number {
+    return this.count + this.untimedCalls;
+  }
+
+  /** The number of failed calls, timed or not. It must not be used to evaluate health. */
+  get allFailures(): number {
+    return this.failures + this.untimedFailures;
+  }
+
   get steps(): readonly number[] {
     return this.#steps;
   }
 
   get row(): CallTimesRow {
-    const { failures, clientErrors, sumUs, maxUs } = this;
-    return { failures, clientErrors, sumUs, maxUs, steps: [...this.#steps] };
+    const { failures, clientErrors, sumUs, maxUs, untimedCalls, untimedFailures } = this;
+    const row = { failures, clientErrors, sumUs, maxUs, steps: [...this.#steps] };
+    return untimedCalls === 0 ? row : { ...row, untimedCalls, untimedFailures };
   }
 
   clear(): void {
@@ -88,6 +111,8 @@ export class CallTimes {
     this.clientErrors = 0;
     this.sumUs = 0;
     this.maxUs = 0;
+    this.untimedCalls = 0;
+    this.untimedFailures = 0;
     this.#steps = [];
   }
 
@@ -172,7 +197,15 @@ function findStep(us: number): number {
  * that one caller can plausibly report.
  */
 export function validateCallTimes(row: CallTimesRow, callsMax: number): string | undefined {
-  const { failures, clientErrors, sumUs, maxUs, steps } = row;
+  const {
+    failures,
+    clientErrors,
+    sumUs,
+    maxUs,
+    steps,
+    untimedCalls = 0,
+    untimedFailures = 0,
+  } = row;
   if (steps.length % 2 !== 0) return 'a histogram step has no count';
   let count = 0;
   let previousStep = -1;
@@ -183,11 +216,12 @@ export function validateCallTimes(row: CallTimesRow, callsMax: number): string |
     count += steps[i + 1]!;
     previousStep = step;
   }
-  if (count < 1 || count > callsMax) return `implausible call count ${count}`;
-  if (failures > count) return 'more failures than calls';
+  const allCalls = count + untimedCalls;
+  if (allCalls < 1 || allCalls > callsMax) return `implausible call count ${allCalls}`;
+  if (failures > count || untimedFailures > untimedCalls) return 'more failures than calls';
   if (failures + clientErrors > count) return 'more failures and client errors than calls';
   const isSumPlausible = sumUs >= maxUs && sumUs <= count * maxUs;
-  return isSumPlausible && findStep(maxUs) === previousStep
+  return isSumPlausible && (count === 0 || findStep(maxUs) === previousStep)
     ? undefined
     : 'the latency sum or maximum does not match the histogram';
 }

@@ -30,7 +30,7 @@ export interface CallCounts {
 export interface CallResults extends CallCounts {
   /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
   readonly clientErrors: number;
-  /** The latency histogram of all these requests. */
+  /** The latency histogram of these requests, and the number of those that are untimed. */
   readonly times: CallTimesRow;
 }
 
@@ -40,8 +40,20 @@ export interface CallResults extends CallCounts {
 export function sumCallResults(...rows: readonly CallTimesRow[]): CallResults {
   const sum = new CallTimes();
   for (const row of rows) sum.merge(row);
-  const { count, failures, clientErrors } = sum;
-  return { requests: count, failures, clientErrors, times: sum.row };
+  const { allCalls, allFailures, clientErrors } = sum;
+  return { requests: allCalls, failures: allFailures, clientErrors, times: sum.row };
+}
+
+/** Returns the figures that are displayed for a set of calls. Untimed calls have no latency. */
+export function summarizeCallTimes(times: CallTimes) {
+  const isTimed = times.count > 0;
+  return {
+    requests: times.allCalls,
+    failures: times.allFailures,
+    medianMs: isTimed ? times.quantileMs(0.5) : undefined,
+    p99Ms: isTimed ? times.quantileMs(0.99) : undefined,
+    maxMs: isTimed ? times.maxUs / 1_000 : undefined,
+  };
 }
 
 /** Call results for the old and new version of a traffic split, as reported by one identity. */

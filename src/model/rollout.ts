@@ -45,7 +45,13 @@ export interface CallSummary {
   readonly requests: number;
   readonly failures: number;
   readonly clientErrors: number;
-  readonly medianMs: number;
+  /** Undefined if all requests are untimed. */
+  readonly medianMs: number | undefined;
+  /**
+   * The number of requests that come from xDS load reports. They have no latency, and their client
+   * errors are among the failures. Default: 0.
+   */
+  readonly untimed?: number;
 }
 
 /**

@@ -81,9 +81,10 @@ export interface CallStatsSummary {
   readonly failures: number;
   /** The fraction of requests that failed, from 0 to 1. */
   readonly failedShare: number;
-  readonly medianMs: number;
-  readonly p99Ms: number;
-  readonly maxMs: number;
+  /** The latencies are undefined if all calls come from xDS load reports. */
+  readonly medianMs: number | undefined;
+  readonly p99Ms: number | undefined;
+  readonly maxMs: number | undefined;
   /**
    * The number of reporting callers. For the total of all services, the highest count of any one
    * service.

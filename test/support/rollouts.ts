@@ -36,6 +36,11 @@ export function calls(requests: number, results: Results = {}): CallResults {
   return { requests, failures, clientErrors, times };
 }
 
+/** Builds call stats as xDS load reports yield them, together with any timed calls. */
+export function untimedCalls(requests: number, failures = 0, timed = calls(0)): CallResults {
+  return sumCallResults({ ...timed.times, untimedCalls: requests, untimedFailures: failures });
+}
+
 /** Builds one split report per entry, each with a distinct client identity. */
 export function toSplitReports(sides: readonly VersionCallResults[]): SplitReport[] {
   return sides.map((side, i) => ({ identityHash: i + 1, old: side.old, new: side.new }));

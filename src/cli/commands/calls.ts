@@ -97,13 +97,16 @@ function describeSplit(reports: readonly SplitCalls[]): string {
 }
 
 function describeServiceTotals(serviceTotals: ServiceCalls): string {
-  const { service, requests, failures, callers } = serviceTotals;
+  const { service, requests, failures, callers, untimed } = serviceTotals;
   const [median, p99] = [
     describeLatency(serviceTotals.medianMs),
     describeLatency(serviceTotals.p99Ms),
   ];
   const counts = `${count(requests, 'request')} from ${count(callers, 'caller')}, ${failures} failed`;
-  return `${service}: ${counts}; median ${median}, p99 ${p99}, slowest ${describeLatency(serviceTotals.maxMs)}`;
+  const untimedNote = `${untimed} from xDS load reports, which have no latency and count every status but OK as failed`;
+  if (untimed === requests) return `${service}: ${counts}; ${untimedNote}`;
+  const totals = `${service}: ${counts}; median ${median}, p99 ${p99}, slowest ${describeLatency(serviceTotals.maxMs)}`;
+  return untimed === 0 ? totals : `${totals}; ${untimedNote}`;
 }
 
 function describeFailures({ requests, failures }: CallStats): string {

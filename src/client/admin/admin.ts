@@ -354,16 +354,17 @@ export async function fetchCallStats(
   };
 }
 
-function toCallStats({
-  requests,
-  failures,
-  medianMs,
-  p99Ms,
-  maxMs,
-  times: suspectFields,
-}: wire.CallsRow) {
-  const clientErrors = suspectFields?.clientErrors ?? 0;
-  return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallStats;
+function toCallStats({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.CallsRow) {
+  const { clientErrors = 0, untimedCalls: untimed = 0 } = times ?? {};
+  return {
+    requests,
+    failures,
+    untimed,
+    clientErrors,
+    medianMs,
+    p99Ms,
+    maxMs,
+  } satisfies api.CallStats;
 }
 
 /** Per-member timeout for a full tree scan, long enough for millions of nodes. */

@@ -15,7 +15,13 @@ export interface CallsOptions extends CallOptions {
 export interface CallStats {
   /** Number of requests. Each retry counts as a separate request. */
   readonly requests: number;
+  /** Number of failed requests. For untimed requests, every status other than OK counts. */
   readonly failures: number;
+  /**
+   * Number of the requests that come from xDS load reports. They have no latency, so the latencies
+   * are undefined if all requests are untimed.
+   */
+  readonly untimed: number;
   /**
    * Number of responses with a 4xx status or its gRPC equivalent. These do not count as failures.
    */
@@ -23,11 +29,11 @@ export interface CallStats {
   /**
    * Median latency in milliseconds. It comes from histogram buckets and may be up to 20% too high.
    */
-  readonly medianMs: number;
+  readonly medianMs: number | undefined;
   /** 99th percentile latency in milliseconds. It may be up to 20% too high. */
-  readonly p99Ms: number;
+  readonly p99Ms: number | undefined;
   /** Exact maximum latency in milliseconds. */
-  readonly maxMs: number;
+  readonly maxMs: number | undefined;
 }
 
 /** Call statistics for one service. */

@@ -1,5 +1,7 @@
 /** Public types for the client, its sessions and cluster member status. */
+
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
+import type { ServiceReport } from '../../model/call-stats.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './call-statistics.js';
 import type * as roll from './catalog.js';
@@ -191,6 +193,12 @@ export interface Client extends Tree, AsyncDisposable {
    * @internal
    */
   reportPoll(service: string, intervalMs: number): void;
+  /**
+   * Reports the untimed calls of a client of this process as its own. Returns false if too much is
+   * waiting to be reported.
+   * @internal
+   */
+  forwardCalls(report: ServiceReport): boolean;
   /** Returns the instances of a service, in registration order. */
   instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
   /**

@@ -4,10 +4,12 @@
  * once. A report that was handed to a stream is never resent, and statistics that could not be sent
  * wait for the next report.
  */
+
 import type { CallReport } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
-import { CallTimes } from '../../lib/latency-histogram.js';
+import { CallTimes, NO_CALLS } from '../../lib/latency-histogram.js';
 import { RateLimiter } from '../../lib/rate-limiter.js';
+import type { ServiceReport } from '../../model/call-stats.js';
 import { UNREPORTED_INSTANCES_MAX } from '../../model/client-limits.js';
 import {
   CALL_REPORT_BYTES_MAX,
@@ -18,6 +20,12 @@ import {
 import type { Outgoing } from '../../rpc/message-types.js';
 import { DeadlineTimer } from '../core/timers.js';
 import { EARLY_CALL_REPORT_MS } from '../limits.js';
+
+/**
+ * Maximum number of forwarded calls to one service between two reports. A member rejects a whole
+ * report with an implausible count, so one program could otherwise void the calls of all others.
+ */
+const FORWARDED_CALLS_MAX = 10_000_000;
 
 type Report = Outgoing<CallReport>;
 
@@ -51,6 +59,10 @@ export class CallStatsReporter {
   /** Per-instance call statistics that have not been reported yet. */
   #pending: readonly CallStatsEntry[] = [];
   #newEntries: CallStatsEntry[] = [];
+  /** The entries among `#newEntries` that `forward` has added, so that it can merge into them. */
+  readonly #forwardedEntries = new Map<string, CallTimes>();
+  /** The number of calls in `#forwardedEntries`, by service. */
+  readonly #forwardedCalls = new Map<string, number>();
   readonly #earlyReportLimiter = new RateLimiter(CALL_REPORT_MS, EARLY_CALL_REPORT_BURST);
   #isEarlyReportScheduled = false;
 
@@ -66,6 +78,29 @@ export class CallStatsReporter {
   track(entry: CallStatsEntry): void {
     if (this.#newEntries.length === 0) this.#timer.fireBy(this.#deps.time.nowMs() + CALL_REPORT_MS);
     this.#newEntries.push(entry);
+  }
+
+  /**
+   * Adds the untimed calls of another program to the next report. Returns false, and may have added
+   * only some of them, if too much is waiting to be reported.
+   */
+  forward({ service, split = '', instances }: ServiceReport): boolean {
+    for (const { id, isNew = false, times = NO_CALLS } of instances) {
+      const key = `${service} ${split} ${isNew} ${id}`;
+      const calls = (this.#forwardedCalls.get(service) ?? 0) + (times.untimedCalls ?? 0);
+      if (calls > FORWARDED_CALLS_MAX) return false;
+      let sum = this.#forwardedEntries.get(key);
+      if (sum === undefined) {
+        if (this.#forwardedEntries.size >= UNREPORTED_INSTANCES_MAX) return false;
+        sum = new CallTimes();
+        this.#forwardedEntries.set(key, sum);
+        this.track({ service, split, isNew, id, times: sum });
+      }
+      sum.merge(times);
+      this.#forwardedCalls.set(service, calls);
+      if (isNew && times.untimedFailures) this.reportSoon();
+    }
+    return true;
   }
 
   /**
@@ -96,6 +131,8 @@ export class CallStatsReporter {
   #flush(): void {
     this.#pending = [...this.#pending, ...this.#newEntries];
     this.#newEntries = [];
+    this.#forwardedEntries.clear();
+    this.#forwardedCalls.clear();
     if (this.#pending.length === 0) return;
     this.#deps.sendReport(() => {
       const { report, remaining: remainingEntries } = assembleReport(this.#pending);
@@ -141,7 +178,7 @@ function assembleReport(entries: readonly CallStatsEntry[]): {
 }
 
 function sortByCallCount(entries: readonly CallStatsEntry[]): CallStatsEntry[] {
-  return [...entries].sort((a, b) => b.times.count - a.times.count);
+  return [...entries].sort((a, b) => b.times.allCalls - a.times.allCalls);
 }
 
 /**
@@ -211,9 +248,11 @@ function estimateStringBytes(text: string): number {
 /** Returns an upper bound on the encoded size of an entry. */
 function estimateEntryBytes({
   id,
-  times: { failures, clientErrors, sumUs, maxUs, steps },
+  times: { failures, clientErrors, sumUs, maxUs, steps, untimedCalls, untimedFailures },
 }: CallStatsEntry): number {
   const numbers = [failures, clientErrors, sumUs, maxUs, ...steps];
+  // Each of the two fields also has a one-byte tag.
+  if (untimedCalls > 0) numbers.push(0, untimedCalls, 0, untimedFailures);
   return numbers.reduce(
     (sum, value) => sum + getVarintBytes(value),
     estimateStringBytes(id) + 4 * FIELD_HEADER_BYTES,

@@ -19,7 +19,10 @@ export abstract class AttachedCall implements CallSink, LongCall {
   constructor(
     context: GrpcContext,
     call: ServerCall<unknown, never>,
-    options: Pick<AttachOptions, 'ordered' | 'followsMembers' | 'protocol'> = { ordered: false, protocol: 'grpc' },
+    options: Pick<AttachOptions, 'ordered' | 'followsMembers' | 'protocol'> = {
+      ordered: false,
+      protocol: 'grpc',
+    },
   ) {
     this.context = context;
     this.writer = new StreamWriter(

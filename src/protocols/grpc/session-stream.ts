@@ -27,7 +27,11 @@ import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree-operations.js';
 import { SharedFilter } from '../../catalog/shared-watch-filter.js';
 import type * as wire from '../../gen/index.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { ATTACHMENT_REQUESTS_MAX, SESSION_LABEL_BYTES_MAX, SLOW_REQUEST_MS } from '../../model/limits.js';
+import {
+  ATTACHMENT_REQUESTS_MAX,
+  SESSION_LABEL_BYTES_MAX,
+  SLOW_REQUEST_MS,
+} from '../../model/limits.js';
 import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toWireMs } from '../../rpc/proto-conversions.js';

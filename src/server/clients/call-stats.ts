@@ -190,7 +190,10 @@ export class CallStatsStore {
     };
   }
 
-  /** The calls to a service, by its full name, in this minute and the previous one. */
+  /**
+   * The calls to a service, by its full name, in this minute and the previous one. They determine
+   * its health, so untimed calls are left out.
+   */
   recent(service: string): CallWindow {
     const nowMs = this.#deps.clock.nowMs();
     let [requests, failures] = [0, 0];
@@ -455,7 +458,7 @@ function listBusiest(
 ): readonly CallStatsRow[] {
   return [...sums]
     .filter(([name]) => isVisible(name))
-    .sort(([, a], [, b]) => b.times.count - a.times.count)
+    .sort(([, a], [, b]) => b.times.allCalls - a.times.allCalls)
     .slice(0, CALLS_ROWS_MAX)
     .map(([name, sum]) => toStatsRow(toClientName(name), sum));
 }

@@ -229,17 +229,21 @@ const LABELLED: MetricTable = {
   },
   service_calls_total: {
     type: 'counter',
-    help: 'Completed calls to a service, as reported by callers to this member. Limited to the 100 most called services.',
+    help: 'Completed calls to a service, as reported by callers to this member. The result is ok, error, or not_ok (from xDS load reports, which include client errors). Limited to the 100 most called services.',
     values: ({ calls }) =>
-      calls.services.flatMap(({ service, times: { count, failures } }) => [
-        { value: count - failures, labels: { service, result: 'ok' } },
-        { value: failures, labels: { service, result: 'error' } },
+      calls.services.flatMap(({ service, times }) => [
+        { value: times.allCalls - times.allFailures, labels: { service, result: 'ok' } },
+        { value: times.failures, labels: { service, result: 'error' } },
+        ...(times.untimedCalls === 0
+          ? []
+          : [{ value: times.untimedFailures, labels: { service, result: 'not_ok' } }]),
       ]),
   },
   service_call_seconds: {
     type: 'histogram',
     help: 'Duration of calls to a service, as reported by callers to this member.',
-    values: ({ calls }) => calls.services.flatMap(durationSamples),
+    values: ({ calls }) =>
+      calls.services.filter(({ times }) => times.count > 0).flatMap(durationSamples),
   },
   call_reports_total: {
     type: 'counter',

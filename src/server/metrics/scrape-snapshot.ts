@@ -204,7 +204,7 @@ const SERVICES_CALLED_MAX = 100;
 function readCallStats({ totals, reportCounts }: CallStatsStore): ScrapeSnapshot['calls'] {
   const services = [...totals]
     .filter(([qualifiedName]) => extractNamespaceRoot(qualifiedName) === ROOT)
-    .sort(([, a], [, b]) => b.count - a.count)
+    .sort(([, a], [, b]) => b.allCalls - a.allCalls)
     .slice(0, SERVICES_CALLED_MAX)
     .map(([service, times]) => ({ service, times }));
   return { services, ...reportCounts };

@@ -54,10 +54,10 @@ test('call stats count 1,000 calls exactly when three callers report to differen
   );
   expect(services).toMatchObject([{ service: 'web', failures: 100, maxMs: 1_000 }]);
   const [{ medianMs, p99Ms }] = services as [Calls['services'][number]];
-  expect(medianMs / 500).toBeGreaterThanOrEqual(1);
-  expect(medianMs / 500).toBeLessThan(2 ** 0.25);
-  expect(p99Ms / 990).toBeGreaterThanOrEqual(1);
-  expect(p99Ms / 990).toBeLessThan(2 ** 0.25);
+  expect(medianMs! / 500).toBeGreaterThanOrEqual(1);
+  expect(medianMs! / 500).toBeLessThan(2 ** 0.25);
+  expect(p99Ms! / 990).toBeGreaterThanOrEqual(1);
+  expect(p99Ms! / 990).toBeLessThan(2 ** 0.25);
   expect(instances.map(({ id }) => id).sort()).toEqual(['a', 'b']);
   const sum = (rows: readonly { readonly requests: number }[]) =>
     rows.reduce((total, { requests }) => total + requests, 0);

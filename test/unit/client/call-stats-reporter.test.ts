@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { CallStatsReporter } from '../../../src/client/discovery/call-stats-reporter.js';
 import type { CallReport } from '../../../src/gen/index.js';
-import { CallTimes, validateCallTimes } from '../../../src/lib/latency-histogram.js';
+import { CallTimes, NO_CALLS, validateCallTimes } from '../../../src/lib/latency-histogram.js';
 import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { codec } from '../../../src/rpc/service-definitions.js';
@@ -160,4 +160,20 @@ test('services that do not fit in one report are spread over several, with no ca
   const reportedRows = fixture.rows.flat();
   expect(reportedRows.reduce((sum, { count }) => sum + count, 0)).toBe(1_000);
   expect(new Set(reportedRows.map(({ name }) => name.split('/')[0])).size).toBe(1_000);
+});
+
+test('forwarded calls are merged by instance, and refused once their count is implausible', () => {
+  const { reporter, reports } = new ReporterFixture();
+  const forward = (service: string, untimedCalls: number) =>
+    reporter.forward({
+      service,
+      instances: [{ id: 'a', times: { ...NO_CALLS, untimedCalls, untimedFailures: 1 } }],
+    });
+  const results = [forward('web', 5), forward('web', 7), forward('web', 1e7), forward('api', 2)];
+  expect(results).toEqual([true, true, false, true]);
+  reporter.close();
+  expect(reports[0]!.services).toMatchObject([
+    { service: 'web', instances: [{ id: 'a', times: { untimedCalls: 12, untimedFailures: 2 } }] },
+    { service: 'api', instances: [{ times: { untimedCalls: 2 } }] },
+  ]);
 });

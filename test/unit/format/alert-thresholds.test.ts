@@ -20,7 +20,7 @@ test('the Prometheus alert rules use the same latency thresholds as the web UI',
   expect(RULES).toContain(
     `rollcall:service_p99_seconds > ${SLOW_BASELINE_FACTOR} * quantile_over_time(0.5`,
   );
-  expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_MIN_REQUEST_RATE}\n`);
+  expect(RULES).toContain(`le="+Inf"}[2m])) >= ${SLOW_MIN_REQUEST_RATE}\n`);
 });
 
 test('the alert rules select only health reasons that the members report', () => {

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { mergeCallPages } from '../../../src/api/call-stats.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { CallTimes } from '../../../src/lib/latency-histogram.js';
+import { CallTimes, NO_CALLS } from '../../../src/lib/latency-histogram.js';
 import type { Rule } from '../../../src/model/access.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
@@ -64,6 +64,32 @@ test('a call report from an identity with only `read` is ignored, and the denial
     { reason: mentioning('cert:reader', 'report web'), isRefused: true },
   ]);
   expect(mergeCallPages([member.read(), member.read()]).deniedReports).toBe(2);
+});
+
+test('untimed calls count for the split and the statistics, but not for health', () => {
+  const member = createMemberWithRules({});
+  const report = (untimedCalls: number, untimedFailures: number) =>
+    member.calls.recordReport(
+      new ReportLimiter(),
+      new SessionBinding({ identities: [ROOT_USER] }),
+      [
+        {
+          service: 'web',
+          split: 'x/5',
+          instances: [
+            { id: 'a', isNew: true, times: { ...NO_CALLS, untimedCalls, untimedFailures } },
+          ],
+        },
+      ],
+    );
+  report(900, 800);
+  report(1, 2);
+  expect(member.calls.reportCounts).toEqual({ received: 2, refused: 1 });
+  expect(mergeCallPages([member.read(), member.read()])).toMatchObject({
+    instances: [{ name: 'a', times: { count: 0, untimedCalls: 1_800 } }],
+    reports: [{ new: { requests: 1_800, failures: 1_600 } }],
+  });
+  expect(member.calls.recent('web')).toMatchObject({ requests: 0, failures: 0 });
 });
 
 test.each([

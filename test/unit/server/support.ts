@@ -260,7 +260,7 @@ export function createStandaloneConnection(ordered = true) {
     closed: () => {},
   };
   const connection = new ClientConnection(
-    { identities: [], ordered, openedAtMs: 0 },
+    { identities: [], ordered, openedAtMs: 0, protocol: 'sdk' },
     client.sink,
     deps,
   );

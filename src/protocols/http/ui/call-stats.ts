@@ -4,10 +4,11 @@
  */
 
 import { areCallsFailing } from '../../../catalog/service-health.js';
-import { isSlow, SLOW_MS } from '../../../format/alert-thresholds.js';
+import { isSlow, type LatencyStats, SLOW_MS } from '../../../format/alert-thresholds.js';
 import { describeLatency } from '../../../format/units.js';
 import type { CallsRow } from '../../../gen/index.js';
 import { CallTimes } from '../../../lib/latency-histogram.js';
+import { type CallCounts, summarizeCallTimes } from '../../../model/call-stats.js';
 import { CALLS_MINUTES } from '../../../model/limits.js';
 import type { CallStatsSummary, HealthIssue } from '../../../model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
@@ -22,6 +23,8 @@ const REPORT_INTERVAL_MS = 10_000;
 export interface RecentCallStats {
   readonly all: CallStatsSummary | undefined;
   readonly byName: ReadonlyMap<string, CallStatsSummary>;
+  /** The rate and latency of the timed calls, for the names that have any. */
+  readonly latencyByName: ReadonlyMap<string, LatencyStats>;
   /** The members that did not return their call statistics. */
   readonly unreachableMembers: readonly string[];
 }
@@ -46,6 +49,7 @@ export function getRecentCallStats(source: ViewDataSource, service = ''): Promis
       currentMinute!.rows.map(({ name, requests }) => [name, requests]),
     );
     const byName = new Map<string, CallStatsSummary>();
+    const latencyByName = new Map<string, LatencyStats>();
     const histogram = new CallTimes();
     let [callers, longestWindowMs] = [0, sinceMinuteMs];
     for (const row of lastTwoMinutes!.rows) {
@@ -54,18 +58,25 @@ export function getRecentCallStats(source: ViewDataSource, service = ''): Promis
         sinceMinuteMs + (row.requests > (currentRequests.get(row.name) ?? 0) ? MINUTE_MS : 0);
       if (row.times !== undefined) histogram.merge(row.times);
       byName.set(row.name, toCallStats(row, windowMs));
+      const perSecond = (countTimedCalls(row).requests * 1_000) / windowMs;
+      if (row.p99Ms !== undefined) latencyByName.set(row.name, { perSecond, p99Ms: row.p99Ms });
       callers = Math.max(callers, row.callers);
       longestWindowMs = Math.max(longestWindowMs, windowMs);
     }
-    const { count: requests, failures, maxUs } = histogram;
-    const [medianMs, p99Ms] = [histogram.quantileMs(0.5), histogram.quantileMs(0.99)];
-    const sum = { requests, failures, medianMs, p99Ms, maxMs: maxUs / 1_000, callers };
+    const sum = { ...summarizeCallTimes(histogram), callers };
     return {
-      all: requests === 0 ? undefined : toCallStats(sum, longestWindowMs),
+      all: sum.requests === 0 ? undefined : toCallStats(sum, longestWindowMs),
       byName,
+      latencyByName,
       unreachableMembers: lastTwoMinutes!.unreachableMembers,
     };
   });
+}
+
+/** Leaves out the calls from xDS load reports, from which no health is derived. */
+function countTimedCalls({ requests, failures, times }: CallsRow): CallCounts {
+  const { untimedCalls = 0, untimedFailures = 0 } = times ?? {};
+  return { requests: requests - untimedCalls, failures: failures - untimedFailures };
 }
 
 function toCallStats(
@@ -89,7 +100,8 @@ export async function getFailingSince(
   source: ViewDataSource,
   services: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
-  const isFailing = (minute: CallsRow) => areCallsFailing({ ...minute, windowMs: MINUTE_MS });
+  const isFailing = (minute: CallsRow) =>
+    areCallsFailing({ ...countTimedCalls(minute), windowMs: MINUTE_MS });
   const entries = services.map(async (service, i) => {
     const minutes = i < HISTORY_LOOKUPS_MAX ? await getLastHour(source, service) : [];
     return [
@@ -106,9 +118,9 @@ export async function getFailingSince(
  */
 export async function findSlowServices(
   source: ViewDataSource,
-  { byName }: RecentCallStats,
+  { latencyByName }: RecentCallStats,
 ): Promise<HealthIssue[]> {
-  const candidates = [...byName]
+  const candidates = [...latencyByName]
     .filter(([, calls]) => isSlow(calls, 0))
     .sort(([, a], [, b]) => b.p99Ms - a.p99Ms)
     .slice(0, HISTORY_LOOKUPS_MAX);
@@ -124,14 +136,14 @@ function getLastHour(source: ViewDataSource, service: string): Promise<readonly 
 
 async function checkLatency(
   source: ViewDataSource,
-  [service, calls]: [string, CallStatsSummary],
+  [service, calls]: [string, LatencyStats],
 ): Promise<HealthIssue[]> {
   const minutes = await getLastHour(source, service);
   const link = { cause: `services/${encodeURIComponent(service)}`, causeText: 'View instances' };
-  const sortedP99s = minutes.map(({ p99Ms }) => p99Ms).sort((a, b) => a - b);
+  const sortedP99s = minutes.flatMap(({ p99Ms }) => p99Ms ?? []).sort((a, b) => a - b);
   if (!isSlow(calls, sortedP99s[sortedP99s.length >> 1] ?? 0)) return [];
   const text = `One in a hundred calls to ${service} takes ${describeLatency(calls.p99Ms)} or more`;
-  const since = findBadStreakStart(minutes, ({ p99Ms }) => p99Ms > SLOW_MS);
+  const since = findBadStreakStart(minutes, ({ p99Ms = 0 }) => p99Ms > SLOW_MS);
   return [{ level: 'broken', label: 'SLOW', text, since: since ?? source.time, ...link }];
 }
 
