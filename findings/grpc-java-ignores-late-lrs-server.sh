@@ -1,0 +1,224 @@
+#!/usr/bin/env bash
+# An xDS Cluster asks for load reports with `lrs_server`. If an update adds that field to a Cluster
+# in use, grpcio starts to report. grpc-java accepts the update and does not report. A control plane
+# must set the field from the first Cluster on. Needs Python, Java and Maven.
+#
+# seen: on 2026-12-27 with grpc-xds 1.86.0 and grpcio 1.86.1, during up to 10 s of calls:
+#   Python, lrs_server from the start: reports
+#   Python, lrs_server added later: reports
+#   Java, lrs_server from the start: reports
+#   Java, lrs_server added later: no reports
+set -euo pipefail
+folder=$(mktemp -d)
+trap 'rm -r "$folder"' EXIT
+cd "$folder"
+python3 -m venv venv
+venv/bin/pip install --quiet grpcio==1.86.1 xds-protos==1.85.0 >&2
+
+cat >pom.xml <<'POM'
+<project><modelVersion>4.0.0</modelVersion><groupId>x</groupId><artifactId>x</artifactId><version>1</version><dependencies>
+<dependency><groupId>io.grpc</groupId><artifactId>grpc-xds</artifactId><version>1.86.0</version></dependency>
+<dependency><groupId>io.grpc</groupId><artifactId>grpc-services</artifactId><version>1.86.0</version></dependency>
+</dependencies></project>
+POM
+mvn -q -B dependency:copy-dependencies -DoutputDirectory=jars >&2
+
+cat >Client.java <<'JAVA'
+import io.grpc.Grpc;
+import io.grpc.InsecureChannelCredentials;
+import io.grpc.StatusRuntimeException;
+import io.grpc.health.v1.HealthCheckRequest;
+import io.grpc.health.v1.HealthGrpc;
+
+/** Makes one call for each line of input. */
+public class Client {
+  public static void main(String[] args) {
+    var channel = Grpc.newChannelBuilder("xds:///web", InsecureChannelCredentials.create()).build();
+    for (var lines = new java.util.Scanner(System.in); lines.hasNextLine(); lines.nextLine()) {
+      try {
+        HealthGrpc.newBlockingStub(channel).check(HealthCheckRequest.getDefaultInstance());
+        System.out.println("OK");
+      } catch (StatusRuntimeException error) {
+        System.out.println(error.getStatus().getCode());
+      }
+    }
+    System.exit(0);
+  }
+}
+JAVA
+javac -cp 'jars/*' Client.java
+
+cat >client.py <<'PY'
+"""Makes one call for each line of input."""
+import sys
+import grpc
+
+check = grpc.insecure_channel("xds:///web").unary_unary("/grpc.health.v1.Health/Check")
+for _ in sys.stdin:
+    try:
+        check(b"")
+        print("OK", flush=True)
+    except grpc.RpcError as error:
+        print(error.code().name, flush=True)
+PY
+
+cat >scripted.py <<'PY'
+"""A scripted ADS server for the service `web`, its backends, and a handle for a client process."""
+import json
+import os
+import queue
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+from envoy.config.cluster.v3 import cluster_pb2
+from envoy.config.endpoint.v3 import endpoint_pb2
+from envoy.config.listener.v3 import listener_pb2
+from envoy.extensions.filters.http.router.v3 import router_pb2
+from envoy.extensions.filters.network.http_connection_manager.v3 import http_connection_manager_pb2
+from envoy.service.discovery.v3 import ads_pb2_grpc, discovery_pb2
+from google.protobuf.json_format import ParseDict
+
+ENVOY = "type.googleapis.com/envoy"
+LISTENER = f"{ENVOY}.config.listener.v3.Listener"
+CLUSTER = f"{ENVOY}.config.cluster.v3.Cluster"
+ENDPOINTS = f"{ENVOY}.config.endpoint.v3.ClusterLoadAssignment"
+
+
+class Backend:
+    def __init__(self, code=None):
+        self.code, self.calls = code, 0
+        handlers = {"Check": grpc.unary_unary_rpc_method_handler(self.check)}
+        self.server = grpc.server(
+            ThreadPoolExecutor(), [grpc.method_handlers_generic_handler("grpc.health.v1.Health", handlers)]
+        )
+        self.port = self.server.add_insecure_port("127.0.0.1:0")
+        self.server.start()
+
+    def check(self, _, context):
+        self.calls += 1
+        if self.code:
+            context.abort(self.code, "scripted")
+        return b""
+
+
+def listener(virtual_host={}, route={}):
+    routes = [{"match": {"prefix": ""}, "route": {"cluster": "web", **route}}]
+    manager = {
+        "@type": f"{ENVOY}.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
+        "stat_prefix": "web",
+        "route_config": {"virtual_hosts": [{"name": "all", "domains": ["*"], "routes": routes, **virtual_host}]},
+        "http_filters": [
+            {"name": "router", "typed_config": {"@type": f"{ENVOY}.extensions.filters.http.router.v3.Router"}}
+        ],
+    }
+    return {"@type": LISTENER, "name": "web", "api_listener": {"api_listener": manager}}
+
+
+def cluster(**fields):
+    eds = {"eds_config": {"ads": {}, "resource_api_version": "V3"}}
+    return {"@type": CLUSTER, "name": "web", "type": "EDS", "eds_cluster_config": eds, **fields}
+
+
+def endpoints(*backends):
+    addresses = [{"socket_address": {"address": "127.0.0.1", "port_value": b.port}} for b in backends]
+    lb_endpoints = [{"endpoint": {"address": address}} for address in addresses]
+    locality = {"locality": {"zone": "a"}, "load_balancing_weight": 1, "lb_endpoints": lb_endpoints}
+    return {"@type": ENDPOINTS, "cluster_name": "web", "endpoints": [locality]}
+
+
+class Session(ads_pb2_grpc.AggregatedDiscoveryServiceServicer):
+    """Serves the resources to one client. Fails if the client rejects any of them."""
+
+    def __init__(self, command, resources, add_services=lambda server: None):
+        self.resources = {resource["@type"]: resource for resource in resources}
+        self.responses, self.rejections = queue.Queue(), []
+        self.server = grpc.server(ThreadPoolExecutor(8))
+        ads_pb2_grpc.add_AggregatedDiscoveryServiceServicer_to_server(self, self.server)
+        add_services(self.server)
+        port = self.server.add_insecure_port("127.0.0.1:0")
+        self.server.start()
+        server = {"server_uri": f"127.0.0.1:{port}", "channel_creds": [{"type": "insecure"}]}
+        bootstrap = json.dumps({"xds_servers": [server], "node": {"id": "client", "locality": {}}})
+        env = {**os.environ, "GRPC_XDS_BOOTSTRAP_CONFIG": bootstrap}
+        self.client = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def StreamAggregatedResources(self, requests, _):
+        threading.Thread(target=self.read, args=(requests,), daemon=True).start()
+        for version, resource in enumerate(iter(self.responses.get, None), 1):
+            response = {"type_url": resource["@type"], "resources": [resource]}
+            yield ParseDict(response, discovery_pb2.DiscoveryResponse(version_info=str(version), nonce=str(version)))
+
+    def read(self, requests):
+        try:
+            for request in requests:
+                if request.HasField("error_detail"):
+                    self.rejections.append(request.error_detail.message)
+                elif not request.response_nonce:
+                    self.responses.put(self.resources[request.type_url])
+        except grpc.RpcError:
+            pass
+
+    def call(self):
+        print(file=self.client.stdin, flush=True)
+        return self.client.stdout.readline().strip()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.client.kill()
+        self.client.wait()
+        self.responses.put(None)
+        self.server.stop(0)
+        assert not self.rejections, self.rejections
+PY
+
+cat >finding.py <<'PY'
+import sys
+import threading
+import time
+from envoy.service.load_stats.v3 import lrs_pb2, lrs_pb2_grpc
+from scripted import Backend, Session, cluster, endpoints, listener
+
+CLIENTS = {"Python": [sys.executable, "client.py"], "Java": ["java", "-cp", "jars/*:.", "Client"]}
+REPORTING = cluster(lrs_server={"self": {}})
+
+
+class LoadReports(lrs_pb2_grpc.LoadReportingServiceServicer):
+    def __init__(self):
+        self.has_calls = threading.Event()
+
+    def add_to(self, server):
+        lrs_pb2_grpc.add_LoadReportingServiceServicer_to_server(self, server)
+
+    def StreamLoadStats(self, requests, _):
+        next(requests)
+        yield lrs_pb2.LoadStatsResponse(send_all_clusters=True, load_reporting_interval={"seconds": 1})
+        for request in requests:
+            localities = [l for stats in request.cluster_stats for l in stats.upstream_locality_stats]
+            if any(locality.total_successful_requests for locality in localities):
+                self.has_calls.set()
+
+
+backend = Backend()
+for language, command in CLIENTS.items():
+    for when, first in [("from the start", REPORTING), ("added later", cluster())]:
+        reports = LoadReports()
+        with Session(command, [listener(), first, endpoints(backend)], reports.add_to) as session:
+            assert session.call() == "OK"
+            session.responses.put(REPORTING)
+            deadline = time.monotonic() + 10
+            while time.monotonic() < deadline and not reports.has_calls.wait(0.1):
+                assert session.call() == "OK"
+        print(f"{language}, lrs_server {when}: {'reports' if reports.has_calls.is_set() else 'no reports'}")
+PY
+
+seen=$(venv/bin/python finding.py)
+expected='Python, lrs_server from the start: reports
+Python, lrs_server added later: reports
+Java, lrs_server from the start: reports
+Java, lrs_server added later: no reports'
+echo "$seen"
+[ "$seen" = "$expected" ] || { echo "this has changed; it was:"; echo "$expected"; exit 1; } >&2
