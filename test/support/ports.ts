@@ -8,10 +8,13 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server } from 'node:net';
-import { checkPortsFree } from '../../src/cli/local-cluster.js';
+import { BASE_PORT, checkPortsFree } from '../../src/cli/local-cluster.js';
+import { LISTENERS } from '../../src/protocols/listener-definitions.js';
 
 const BLOCKS = 20;
-const FIRST_PORT = 18_000;
+const XDS_PORT = LISTENERS.find(({ name }) => name === 'xds')!.port;
+/** The ports below it are left to an agent or a local cluster with the default xDS port. */
+const FIRST_PORT = XDS_PORT + 10;
 const PORTS_PER_BLOCK = 600;
 /** Base ports of local clusters. Their Consul, DNS and Eureka ports are nearby, ZooKeeper's below. */
 const FIRST_BASE = 12_000;
@@ -65,12 +68,19 @@ export async function freeBasePort(): Promise<number> {
   }
 }
 
+/** The xDS ports of local clusters fall into the blocks, so they are never drawn. */
+function isLocalClusterXdsPort(port: number): boolean {
+  const offset = port - (XDS_PORT + FIRST_BASE - BASE_PORT);
+  return offset >= 0 && offset % BASE_STEP < 3;
+}
+
 /** Returns `count` distinct ports that are currently free. */
 export async function freePorts(count: number): Promise<number[]> {
   const first = FIRST_PORT + (await getOwnBlock()) * PORTS_PER_BLOCK;
   const servers: Server[] = [];
   while (servers.length < count) {
-    const server = await tryListen(first + (portsDrawn++ % PORTS_PER_BLOCK));
+    const port = first + (portsDrawn++ % PORTS_PER_BLOCK);
+    const server = isLocalClusterXdsPort(port) ? undefined : await tryListen(port);
     if (server !== undefined) servers.push(server);
   }
   const ports = servers.map((server) => (server.address() as AddressInfo).port);
