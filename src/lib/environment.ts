@@ -132,6 +132,7 @@ export const LOG_EVENTS = {
   'state.diverged':
     'Member states have diverged and no majority agrees, so no requests are served.',
   'state.fetch_failed': 'Fetching the state from the leader failed. It is retried.',
+  'xds.update_rejected': 'An xDS client rejected an update, and keeps its previous configuration.',
 } as const;
 
 export type LogEvent = keyof typeof LOG_EVENTS;

@@ -161,6 +161,14 @@ export const LISTENERS: readonly ListenerDefinition[] = [
     settings: [createNamespaceSetting('Eureka clients')],
     load: async () => (await import('./eureka/server.js')).startEurekaServer,
   },
+  {
+    name: 'xds',
+    port: 18000,
+    purpose: 'port for xDS clients',
+    clientDescription: 'xDS clients',
+    settings: [createNamespaceSetting('xDS clients')],
+    load: async () => (await import('./xds/server.js')).startXdsServer,
+  },
 ];
 
 /** The listeners that are disabled by default and enabled by a flag. */

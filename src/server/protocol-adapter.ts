@@ -14,7 +14,14 @@ import type { Metrics } from './metrics/metrics.js';
 
 export type ProtocolMetrics = Pick<
   Metrics,
-  'request' | 'slow' | 'inFlight' | 'registerListener' | 'plaintext' | 'loginFailed' | 'dnsQuery'
+  | 'request'
+  | 'slow'
+  | 'inFlight'
+  | 'registerListener'
+  | 'plaintext'
+  | 'loginFailed'
+  | 'dnsQuery'
+  | 'xdsUpdate'
 >;
 
 /** TLS settings with which the member and its clients authenticate each other. */

@@ -28,6 +28,8 @@ export interface TestClusterOptions {
   readonly seed?: number | undefined;
   /** If true, each member also serves the ZooKeeper protocol. Defaults to false. */
   readonly zookeeper?: boolean | undefined;
+  /** If true, each member also serves xDS. Defaults to false. */
+  readonly xds?: boolean | undefined;
 }
 
 /**
@@ -45,6 +47,8 @@ export interface TestMember {
    * The ZooKeeper client address as HOST:PORT, or an empty string if the `zookeeper` option is off.
    */
   readonly zookeeper: string;
+  /** The xDS address as HOST:PORT, or an empty string if the `xds` option is off. */
+  readonly xds: string;
   readonly state: TestMemberState;
 }
 
@@ -116,11 +120,20 @@ const DEFAULT_SEED = 1;
  * ```
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  validateOptionNames('startTestCluster', options, { members: true, seed: true, zookeeper: true });
-  const { members = 3, seed = DEFAULT_SEED, zookeeper = false } = options;
+  validateOptionNames('startTestCluster', options, {
+    members: true,
+    seed: true,
+    zookeeper: true,
+    xds: true,
+  });
+  const { members = 3, seed = DEFAULT_SEED, zookeeper = false, xds = false } = options;
   if (![1, 3, 5].includes(members)) throw invalid(`members must be 1, 3 or 5, not ${members}`);
   const networkScheduler = new FakeProcess();
-  const protocols: ClusterPlan['protocols'] = zookeeper ? ['client', 'zookeeper'] : ['client'];
+  const protocols: ClusterPlan['protocols'] = [
+    'client',
+    ...(zookeeper ? (['zookeeper'] as const) : []),
+    ...(xds ? (['xds'] as const) : []),
+  ];
   const plan = { ...planCluster(members, networkScheduler), protocols };
   const createdMembers = await Promise.all(
     plan.initialMembers.map((self, i) => {
@@ -197,6 +210,7 @@ class MemoryCluster implements TestCluster {
       name: member.name,
       endpoint: member.getAddress('client'),
       zookeeper: member.getAddress('zookeeper'),
+      xds: member.getAddress('xds'),
       state: getMemberState(member),
     }));
   }

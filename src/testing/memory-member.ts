@@ -50,6 +50,8 @@ const PROTOCOL_LOADERS = {
     (await import('../protocols/grpc/server.js')).startGrpcServer,
   zookeeper: async (): Promise<ProtocolServerFactory> =>
     (await import('../protocols/zookeeper/server.js')).startZooKeeperServer,
+  xds: async (): Promise<ProtocolServerFactory> =>
+    (await import('../protocols/xds/server.js')).startXdsServer,
 };
 
 const SEGMENT_BYTES = 1024 * 1024;
@@ -64,6 +66,7 @@ const metrics: ProtocolMetrics = {
   plaintext() {},
   loginFailed() {},
   dnsQuery() {},
+  xdsUpdate() {},
 };
 const registry = { contentType: 'text/plain', metrics: async () => '' };
 

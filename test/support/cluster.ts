@@ -23,7 +23,7 @@ const POLL_MS = 20;
  * Optional compatibility protocols. An option such as `{ dns: true }` enables one, and each member
  * then exposes its port, for example as `dnsPort`.
  */
-const COMPAT_PROTOCOLS = ['zookeeper', 'dns', 'consul', 'eureka'] as const;
+const COMPAT_PROTOCOLS = ['zookeeper', 'dns', 'consul', 'eureka', 'xds'] as const;
 type CompatProtocol = (typeof COMPAT_PROTOCOLS)[number];
 type CompatPorts = { readonly [Port in `${CompatProtocol}Port`]: number };
 

@@ -30,6 +30,8 @@ import {
   type WireMethod,
 } from './server-call.js';
 
+/** The default keepalive. Idle gRPC clients of all languages tolerate it. */
+export const KEEPALIVE = { everyMs: 10_000, timeoutMs: 5_000 };
 /** How many times a connection's activity is checked in each keepalive interval. */
 const CHECKS_PER_KEEPALIVE = 4;
 /**
@@ -336,7 +338,7 @@ export class WireServer {
       this.#routes.set(method.path, { method, handler: handlersByName.get(name)! });
   }
 
-  accept(socket: Socket, client: Caller): void {
+  accept(socket: Socket, client: Caller): Connection {
     const { streamsMax, sessionMegabytes } = this.#options;
     const session = performServerHandshake(socket, {
       maxSessionMemory: sessionMegabytes,
@@ -352,6 +354,7 @@ export class WireServer {
       this.#options.everyMs / CHECKS_PER_KEEPALIVE,
     ).unref();
     session.on('close', () => this.#remove(connection));
+    return connection;
   }
 
   readonly #checkActivity = (): void => {

@@ -15,7 +15,7 @@ import type { Service } from '../../server/member-api.js';
 import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
-import { WireServer } from '../grpc-common/connection.js';
+import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
 import { ConnectionRejector } from '../grpc-common/connection-rejector.js';
 import { shuttingDownError, toCallStatus } from '../grpc-common/error-status.js';
 import { getIdentities } from '../grpc-common/principal.js';
@@ -45,11 +45,10 @@ const STREAMS_PER_CONNECTION_MAX = 10_000;
  * requests at once.
  */
 const SESSION_MEMORY_MB = 64;
-const KEEPALIVE: Keepalive = { everyMs: 10_000, timeoutMs: 5_000 };
 
 export async function startGrpcServer(
   context: ProtocolContext,
-  { everyMs, timeoutMs } = KEEPALIVE,
+  { everyMs, timeoutMs }: Keepalive = KEEPALIVE,
 ): Promise<ProtocolServer> {
   const { service, metrics, logger, tls, ownerHash, diagnostics, time } = context;
   const contextOptions = { service, metrics, logger, tls, ownerHash, diagnostics };

@@ -143,6 +143,12 @@ function createEventMetrics(registry: Registry) {
       label: 'result',
       values: ['answered', 'refused', 'failed', 'ignored'],
     }),
+    xdsUpdate: createLabelledCounter<'sent' | 'rejected'>(registers, {
+      name: 'xds_updates_total',
+      help: 'Updates sent to xDS clients, and those of them that a client rejected.',
+      label: 'result',
+      values: ['sent', 'rejected'],
+    }),
     accessDenied: (isRefused: boolean) => denials(isRefused ? 'refused' : 'reported'),
   };
 }

@@ -46,6 +46,7 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_listener_connections',
   'rollcall_listener_watches',
   'rollcall_dns_queries_total',
+  'rollcall_xds_updates_total',
   'rollcall_digest_mismatches_total',
   'rollcall_disk_stalled_seconds',
   'rollcall_disk_free_bytes',

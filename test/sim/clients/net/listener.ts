@@ -32,6 +32,7 @@ export const METRICS = {
   plaintext() {},
   loginFailed() {},
   dnsQuery() {},
+  xdsUpdate() {},
 };
 
 /**

@@ -1,0 +1,78 @@
+/**
+ * Encoded resources and responses that streams share. A change of a service is encoded once for
+ * each name and zone, and the same buffer is written to all of its streams.
+ */
+import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import type { ResourceType } from './backend.js';
+import { ENCODINGS_PER_SERVICE_MAX } from './limits.js';
+import { encodeAssignment, encodeCluster, encodeListener } from './resources.js';
+import { TYPE_URLS, xdsCodec } from './schema.js';
+
+export const URL_BY_TYPE: Readonly<Record<ResourceType, string>> = {
+  Listener: TYPE_URLS.listener,
+  Cluster: TYPE_URLS.cluster,
+  ClusterLoadAssignment: TYPE_URLS.assignment,
+};
+
+export interface Resource {
+  readonly name: string;
+  readonly bytes: Uint8Array;
+  /** The last response that consisted of only this resource. */
+  response?: { readonly version: string; readonly bytes: Buffer };
+}
+
+const getEncodings = memoizeWeak((instances: ServiceState['instances']) => {
+  const zones = new Set(instances.map(({ zone }) => zone));
+  return memoizeWeak((_: ServiceState['settings']) => ({
+    zones,
+    resources: new LruCache<string, Resource>(ENCODINGS_PER_SERVICE_MAX),
+  }));
+});
+
+export function getResource(
+  { type, name }: { readonly type: ResourceType; readonly name: string },
+  state: ServiceState,
+  clientZone: string,
+): Resource {
+  const { zones, resources } = getEncodings(state.instances)(state.settings);
+  // Clients choose their zones freely, so those without an instance share one encoding.
+  const zone = type === 'ClusterLoadAssignment' && zones.has(clientZone) ? clientZone : '';
+  const key = `${type}/${name}/${zone}`;
+  let resource = resources.get(key);
+  if (resource === undefined) {
+    const encodeSettings = type === 'Listener' ? encodeListener : encodeCluster;
+    const bytes =
+      type === 'ClusterLoadAssignment'
+        ? encodeAssignment(name, state, zone)
+        : encodeSettings(name, state.settings);
+    resource = { name, bytes };
+    resources.set(key, resource);
+  }
+  return resource;
+}
+
+/** Returns the DiscoveryResponse with the resources. */
+export function getResponse(
+  type: ResourceType,
+  resources: readonly Resource[],
+  version: string,
+): Buffer {
+  const only = resources.length === 1 ? resources[0] : undefined;
+  if (only?.response?.version === version) return only.response.bytes;
+  const typeUrl = URL_BY_TYPE[type];
+  const bytes = xdsCodec('DiscoveryResponse').encode({
+    versionInfo: version,
+    typeUrl,
+    nonce: `${version}/${only?.name ?? ''}`,
+    resources: resources.map(({ bytes: value }) => ({ typeUrl, value })),
+  });
+  if (only !== undefined) only.response = { version, bytes };
+  return bytes;
+}
+
+/** Returns the resource name in a response's nonce. It is empty if the response had several. */
+export function getNameOfNonce(nonce: string): string {
+  return nonce.slice(nonce.indexOf('/') + 1);
+}

@@ -1,0 +1,36 @@
+/** Limits of the xDS adapter, each with the reason for its value. */
+
+/** Maximum resource names of one type on a stream. A client needs one for each target it dials. */
+export const RESOURCE_NAMES_MAX = 1_000;
+/** Maximum size of a request: enough for RESOURCE_NAMES_MAX of the longest names, and the node. */
+export const XDS_REQUEST_BYTES_MAX = 512 * 1024;
+/** Maximum size of a response. gRPC clients fail the stream on a message above 4 MiB. */
+export const XDS_RESPONSE_BYTES_MAX = 4_000_000;
+/** Maximum concurrent streams per connection. A client opens at most two for each target. */
+export const XDS_STREAMS_PER_CONNECTION_MAX = 2 * RESOURCE_NAMES_MAX;
+/** Maximum HTTP/2 session memory per connection, in megabytes: several of the largest responses. */
+export const XDS_SESSION_MEMORY_MB = 64;
+/**
+ * Maximum number of service watches of all streams together, which clients share fairly. In the
+ * worst case each is for a different service, and has its own view of a few kilobytes.
+ */
+export const XDS_WATCHES_MAX = 100_000;
+/** Maximum requests that a stream may send before its token is verified. Clients send up to four. */
+export const UNAUTHENTICATED_REQUESTS_MAX = 16;
+/** Maximum length of a node's field. The fields are kept for as long as the stream is open. */
+export const NODE_FIELD_LENGTH_MAX = 256;
+/** Maximum length of a client's reason for rejecting an update, which is logged and listed. */
+export const REJECTION_REASON_LENGTH_MAX = 1_024;
+/** Maximum encoded resources per state of a service: three for each port, and one for each zone. */
+export const ENCODINGS_PER_SERVICE_MAX = 256;
+/** A member is isolated after this long without a leader, which is longer than an election. */
+export const ISOLATED_AFTER_MS = 3_000;
+/**
+ * After this long, a server that is not isolated has every change from before a client's request,
+ * whichever version the client named. It must exceed ISOLATED_AFTER_MS.
+ */
+export const CATCH_UP_MS = ISOLATED_AFTER_MS + 1_000;
+/** How long an isolated member keeps a new connection, so that the client gets its first lists. */
+export const ISOLATED_CONNECTION_MS = 3_000;
+/** Maximum number of addresses whose next connections an isolated member refuses. */
+export const REFUSED_ADDRESSES_MAX = 100_000;

@@ -1,0 +1,57 @@
+/** The xDS backend of a member, which reads its own tree and applies its access rules. */
+import { CatalogCache } from '../../api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import type { Principal } from '../../api/member-fanout.js';
+import { SharedTicker } from '../../api/shared-ticker.js';
+import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type { Service } from '../../server/member-api.js';
+import type { ProtocolContext } from '../../server/protocol-adapter.js';
+import { type AuthContext, withAuthentication } from '../grpc-common/auth-interceptor.js';
+import { getIdentities } from '../grpc-common/principal.js';
+import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
+import type { ServiceWatch, XdsBackend, XdsClient } from './backend.js';
+import { ISOLATED_AFTER_MS } from './limits.js';
+
+export class MemberXdsBackend implements XdsBackend {
+  readonly #service: Service;
+  readonly #authContext: AuthContext;
+  readonly #catalogCache: CatalogCache;
+
+  constructor({ service, logger, metrics, ownerHash, time: deps }: ProtocolContext) {
+    const ticker = new SharedTicker(deps);
+    const context = { service, deps, ticker, onFault: createFaultHandler(logger) };
+    const tokenAuthenticator = new TokenAuthenticator({
+      member: service.status().self.name,
+      access: service.access,
+      ownerHash,
+      logger,
+      metrics,
+      deps,
+    });
+    this.#service = service;
+    this.#authContext = { ...context, tokenAuthenticator };
+    this.#catalogCache = new CatalogCache(context);
+  }
+
+  authenticate(
+    call: AnyCall,
+    authorization: string | undefined,
+    onAuthenticated: (principal: Principal) => void,
+  ): void {
+    const handler = () => onAuthenticated({ identities: getIdentities(call) });
+    withAuthentication(handler, this.#authContext, () => authorization)(call);
+  }
+
+  watchService(service: string, { principal }: XdsClient, onChange: () => void): ServiceWatch {
+    return this.#catalogCache.watch(service, principal, onChange);
+  }
+
+  isIsolated(): boolean {
+    const { isQuarantined, isCorrupt } = this.#service.status();
+    return isQuarantined || isCorrupt || this.#service.leaderContact().ageMs >= ISOLATED_AFTER_MS;
+  }
+
+  close(): void {
+    this.#catalogCache.close();
+  }
+}

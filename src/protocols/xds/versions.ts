@@ -1,0 +1,35 @@
+/**
+ * The `version_info` of xDS responses: a cluster epoch and a revision. A client names its last
+ * version when it reconnects, so that a server that is behind does not send it an older list.
+ */
+import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { isLaterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
+
+export type Version = Pick<ServiceState, 'clusterEpoch' | 'revision'>;
+
+const VERSION_PATTERN = /^([\w.-]{0,160}):(\d{1,15})$/;
+
+export function formatVersion({ clusterEpoch, revision }: Version): string {
+  return `${clusterEpoch}:${revision}`;
+}
+
+/** Returns undefined if the client has no version, or one from another kind of xDS server. */
+export function parseVersion(text: string): Version | undefined {
+  const [, clusterEpoch, revision] = VERSION_PATTERN.exec(text) ?? [];
+  return clusterEpoch === undefined ? undefined : { clusterEpoch, revision: Number(revision) };
+}
+
+/**
+ * Returns whether a state is at least as new as what a client has. `isCaughtUp` means that the
+ * state has every change that its cluster made before the client's request. That decides when the
+ * revisions do not: an agent's revision does not advance while a service is unchanged, and those of
+ * different clusters are not comparable.
+ */
+export function isAtLeast(state: Version, clientVersion: Version, isCaughtUp: boolean): boolean {
+  if (state.clusterEpoch === clientVersion.clusterEpoch)
+    return state.revision >= clientVersion.revision || isCaughtUp;
+  const epoch = parseEpochToken(state.clusterEpoch);
+  const clientEpoch = parseEpochToken(clientVersion.clusterEpoch);
+  if (epoch === undefined || clientEpoch === undefined) return isCaughtUp;
+  return isLaterEpoch(epoch, clientEpoch) || (isCaughtUp && !isLaterEpoch(clientEpoch, epoch));
+}

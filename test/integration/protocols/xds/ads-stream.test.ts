@@ -1,0 +1,215 @@
+/** Tests the ADS stream over a backend whose states the test sets. */
+import { status } from '@grpc/grpc-js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
+import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
+import type { RejectedUpdate, XdsBackend } from '../../../../src/protocols/xds/backend.js';
+import { CATCH_UP_MS, RESOURCE_NAMES_MAX } from '../../../../src/protocols/xds/limits.js';
+import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
+import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
+import { ConnectionLimiter } from '../../../../src/server/connection-limiter.js';
+import { FastForwardClock } from '../../../support/fast-forward-clock.js';
+import { instance } from '../../../support/instance.js';
+import { eventually, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
+import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
+
+function toState(ids: readonly string[], revision: number): ServiceState {
+  return {
+    instances: ids.map((id, i) =>
+      instance({ id, zone: 'a', address: `10.0.${i >> 8}.${i & 255}`, port: 80 }),
+    ),
+    settings: UNSET_SETTINGS,
+    revision,
+    lastChangeRevision: revision,
+    clusterEpoch: 'c.1',
+    since: () => undefined,
+  };
+}
+
+class ScriptedBackend implements XdsBackend {
+  readonly listeners = new Set<() => void>();
+  readonly rejections: (RejectedUpdate & { service: string })[] = [];
+  readonly #states = new Map<string, ServiceState>();
+
+  readonly authenticate: XdsBackend['authenticate'] = (_call, authorization, onAuthenticated) => {
+    if (authorization !== 'Bearer pending') onAuthenticated({ identities: [] });
+  };
+
+  readonly watchService: XdsBackend['watchService'] = (service, _client, onChange) => {
+    this.listeners.add(onChange);
+    return {
+      ready: async () => {},
+      getState: () => this.#states.get(service) ?? toState([], 1),
+      stop: () => void this.listeners.delete(onChange),
+      recordRejection: (update) => void this.rejections.push({ ...update, service }),
+    };
+  };
+
+  set(service: string, state: ServiceState): void {
+    this.#states.set(service, state);
+    for (const listener of this.listeners) listener();
+  }
+}
+
+async function setUp() {
+  const backend = new ScriptedBackend();
+  const time = new FastForwardClock();
+  const updates = { sent: 0, rejected: 0 };
+  const warn = vi.fn();
+  const server = await listenForXds(
+    {
+      listen: '127.0.0.1:0',
+      logger: { ...NOOP_LOGGER, warn },
+      time,
+      service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+      metrics: { plaintext: () => {} },
+    },
+    { backend, metrics: { xdsUpdate: (result) => void updates[result]++ } },
+  );
+  onTestFinished(() => server.close(0));
+  const open = (options?: AdsClientOptions) => new AdsClient(server.address, options);
+  return { backend, time, updates, warn, open };
+}
+
+/** Proves that nothing was sent before the response to a new request. */
+async function expectNoUpdate(client: AdsClient): Promise<void> {
+  const { typeUrl } = await client.request('cluster', ['barrier']).responses.next();
+  expect(typeUrl).toBe(TYPE_URLS.cluster);
+}
+
+test('a change of instances sends only the assignment, and an ACK sends nothing', async () => {
+  const { backend, open } = await setUp();
+  const client = open().request('listener', ['web']);
+  expect((await client.responses.next()).resources).toHaveLength(1);
+  const { ids, versionInfo, nonce } = await client.request('assignment', ['web']).nextAssignment();
+  expect(ids).toEqual([]);
+  client.request('assignment', ['web'], { versionInfo, responseNonce: nonce });
+  backend.set('web', toState(['a'], 2));
+  expect(await client.nextAssignment()).toMatchObject({ ids: ['a'], versionInfo: 'c.1:2' });
+  backend.set('web', toState(['a'], 3));
+  await expectNoUpdate(client);
+});
+
+test('a new name gets all listeners again, but only its own assignment', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['a'], 9));
+  const client = open();
+  await client.request('listener', ['web']).responses.next();
+  const { resources } = await client.request('listener', ['web', 'db']).responses.next();
+  expect(resources).toHaveLength(2);
+  await client.request('assignment', ['web']).nextAssignment();
+  // The version does not go back to the revision of `db`.
+  expect(await client.request('assignment', ['web', 'db']).nextAssignment()).toMatchObject({
+    name: 'db',
+    versionInfo: 'c.1:9',
+  });
+  await expectNoUpdate(client);
+});
+
+test('unsubscribing stops the watch, and subscribing again resends the resource', async () => {
+  const { backend, open } = await setUp();
+  const client = open();
+  await client.request('assignment', ['web']).nextAssignment();
+  client.request('assignment', []);
+  await eventually(() => backend.listeners.size === 0);
+  expect((await client.request('assignment', ['web']).nextAssignment()).name).toBe('web');
+  client.responses.cancel();
+  await eventually(() => backend.listeners.size === 0);
+});
+
+test('a client with a newer version gets no list until the server has that revision', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['old'], 4));
+  const client = open().request('assignment', ['web'], { versionInfo: 'c.1:5' });
+  await expectNoUpdate(client);
+  backend.set('web', toState(['new'], 5));
+  expect((await client.nextAssignment()).ids).toEqual(['new']);
+});
+
+test('a lower revision is sent after the catch-up time, unless the state is stale', async () => {
+  const { backend, time, open } = await setUp();
+  backend.set('web', { ...toState(['stale'], 4), staleMs: 1 });
+  backend.set('db', toState(['current'], 4));
+  const client = open().request('assignment', ['web', 'db'], { versionInfo: 'c.1:5' });
+  await eventually(() => backend.listeners.size === 2);
+  await time.advance(2 * CATCH_UP_MS);
+  expect((await client.nextAssignment()).ids).toEqual(['current']);
+  await expectNoUpdate(client);
+});
+
+test('rejected updates are recorded and not resent, and logged only once', async () => {
+  const { backend, updates, warn, open } = await setUp();
+  const client = open({
+    node: { id: 'app', metadata: { fields: { token: { stringValue: 'secret' } } } },
+  });
+  await client.request('assignment', ['db']).nextAssignment();
+  const { nonce } = await client.request('assignment', ['db', 'web']).nextAssignment();
+  const errorDetail = { message: `bad\u001b${'x'.repeat(5_000)}` };
+  for (let i = 0; i < 50; i++)
+    client.request('assignment', ['db', 'web'], { responseNonce: nonce, errorDetail });
+  await expectNoUpdate(client);
+  const rejection = {
+    service: 'web',
+    type: 'ClusterLoadAssignment',
+    reason: 'bad '.padEnd(1_024, 'x'),
+  };
+  expect(backend.rejections).toEqual(Array(50).fill(rejection));
+  expect(updates).toEqual({ sent: 3, rejected: 50 });
+  expect(warn).toHaveBeenCalledOnce();
+  expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
+  backend.set('web', toState(['a'], 2));
+  expect((await client.nextAssignment()).ids).toEqual(['a']);
+});
+
+test('a stream that is not read skips to the newest state, and delays no other', async () => {
+  const { backend, open } = await setUp();
+  const [slow, fast] = [open(), open()];
+  for (const client of [slow, fast]) await client.request('assignment', ['web']).nextAssignment();
+  slow.responses.pause();
+  const ids = Array.from({ length: 200 }, (_, i) => `${i}`.padEnd(200, 'x'));
+  const changes = 150;
+  for (let i = 1; i <= changes; i++) {
+    backend.set('web', toState([`change-${i}`, ...ids], 1 + i));
+    expect((await fast.nextAssignment()).ids[0]).toBe(`change-${i}`);
+  }
+  slow.responses.resume();
+  let received = 1;
+  while ((await slow.nextAssignment()).ids[0] !== `change-${changes}`) received++;
+  expect(received).toBeLessThan(changes / 2);
+});
+
+const names = (count: number) => Array.from({ length: count }, (_, i) => `service-${i}`);
+
+test.for<[string, (client: AdsClient) => unknown, status]>([
+  ['an invalid name', (c) => c.request('listener', ['a/b']), status.INVALID_ARGUMENT],
+  ['an unknown type', (c) => c.send({ typeUrl: 'x', resourceNames: ['a'] }), status.UNIMPLEMENTED],
+  ['malformed bytes', (c) => c.send(Buffer.from([0x0a, 0x7f])), status.INVALID_ARGUMENT],
+  [
+    'one name too many',
+    (c) => c.request('cluster', names(RESOURCE_NAMES_MAX + 1)),
+    status.RESOURCE_EXHAUSTED,
+  ],
+  ['100,000 names', (c) => c.request('cluster', names(100_000)), status.RESOURCE_EXHAUSTED],
+])('a request with %s fails only its own stream', async ([, send, code]) => {
+  const { backend, open } = await setUp();
+  const [bad, good] = [open(), open()];
+  await good.request('assignment', ['web']).nextAssignment();
+  send(bad);
+  expect((await bad.responses.end())?.code).toBe(code);
+  expect(backend.listeners.size).toBe(1);
+  backend.set('web', toState(['a'], 2));
+  expect((await good.nextAssignment()).ids).toEqual(['a']);
+});
+
+test('a stream that sends many requests before it is authenticated fails', async () => {
+  const client = (await setUp()).open({ authorization: 'Bearer pending' });
+  for (const name of names(17)) client.request('listener', [name]);
+  expect((await client.responses.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
+});
+
+test('an assignment that clients cannot receive fails the stream', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['x'.repeat(4_000_000)], 2));
+  const { responses } = open().request('assignment', ['web']);
+  expect((await responses.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
+});
