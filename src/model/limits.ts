@@ -99,8 +99,8 @@ export const SESSION_GRACE_MS_DEFAULT = 2_000;
 export const SESSION_WINDOW_SEQS_MAX = 1024;
 /** Maximum length of a session label: enough for a name, a host and a process id. */
 export const SESSION_LABEL_BYTES_MAX = 256;
-/** Size to which a caller's node ID, user agent and reason for a rejection are truncated. */
-export const CALLER_TEXT_BYTES_MAX = 512;
+/** Size to which an SSE client's user agent is truncated in the list of callers. */
+export const USER_AGENT_BYTES_MAX = 256;
 export const SESSION_SECRET_BYTES_MIN = 16;
 export const SESSION_SECRET_BYTES_MAX = 64;
 /**

@@ -4,23 +4,19 @@
  * It never waits for an ACK and never resends after a NACK. Updates are not queued: a client that
  * reads slowly gets the newest state once its send buffer has drained.
  */
+
 import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import type { DiscoveryRequest } from '../../gen/xds.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
+import type { CallerStatus } from '../../model/subscribers.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import { StreamWriter } from '../grpc-common/stream-writer.js';
 import type { RequestScheduler } from '../request-scheduler.js';
 import type { RejectedUpdate, ResourceType, XdsClient } from './backend.js';
 import { type StreamContext, type StreamHandler, toDisplayText } from './client-stream.js';
-import {
-  getNameOfNonce,
-  getResource,
-  getResponse,
-  type Resource,
-  URL_BY_TYPE,
-} from './encodings.js';
+import { getResource, getResponse, type Resource, URL_BY_TYPE } from './encodings.js';
 import {
   CATCH_UP_MS,
   NODE_FIELD_LENGTH_MAX,
@@ -77,6 +73,10 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
   readonly #writer: StreamWriter;
   readonly #watches: ServiceWatches;
   readonly #types = new Map<ResourceType, TypeState>();
+  readonly #untrack: (() => void) | undefined;
+  #rejectedUpdate: CallerStatus['rejectedUpdate'];
+  /** When the send buffer became full. Undefined while it keeps up. */
+  #behindSinceMs: number | undefined;
   #haveNamesChanged = false;
   #isScheduled = false;
   #cancelPoll: Cancel | undefined;
@@ -96,6 +96,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       onChange: this.#schedule,
       onError: (error) => this.#fail(error),
     });
+    this.#untrack = context.backend.trackCaller?.(client, () => this.#getStatus());
   }
 
   onRequest(request: DiscoveryRequest): void {
@@ -125,18 +126,29 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
   close(): void {
     this.#cancelPoll?.();
     this.#watches.close();
+    this.#untrack?.();
   }
 
-  #recordRejection(type: ResourceType, { errorDetail, responseNonce }: DiscoveryRequest): void {
+  #getStatus(): CallerStatus {
+    const { id, userAgent } = this.#client.node;
+    return {
+      protocol: 'xds',
+      label: id,
+      userAgent,
+      services: this.#watches.services,
+      behindSinceMs: this.#behindSinceMs,
+      rejectedUpdate: this.#rejectedUpdate,
+    };
+  }
+
+  #recordRejection(type: ResourceType, { errorDetail }: DiscoveryRequest): void {
     const update = {
       type,
       reason: toDisplayText(errorDetail!.message, REJECTION_REASON_LENGTH_MAX),
     };
     this.#context.onRejected(this.#client, update);
-    const rejectedName = getNameOfNonce(responseNonce);
-    for (const { name, service } of this.#types.get(type)?.subscriptions.values() ?? [])
-      if (rejectedName === '' || rejectedName === name)
-        this.#watches.recordRejection(service, update);
+    const time = this.#context.time.wallMs();
+    this.#rejectedUpdate = { resourceType: type, reason: update.reason, time };
   }
 
   readonly #schedule = (): void => {
@@ -151,6 +163,8 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       this.#isScheduled = false;
       if (this.#call.isOver) return;
       for (const [type, typeState] of this.#types) this.#sendChanges(type, typeState);
+      if (this.#writer.hasCapacity()) this.#behindSinceMs = undefined;
+      else this.#behindSinceMs ??= this.#context.time.nowMs();
     } catch (error) {
       this.#fail(error);
     }

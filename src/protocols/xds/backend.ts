@@ -1,7 +1,10 @@
 /** The interface between the xDS adapter and the catalog of a member or an agent. */
+
 import type { ViewSubscription } from '../../api/cache/materializer.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { ServiceReport } from '../../model/call-stats.js';
+import type { CallerStatus } from '../../model/subscribers.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
 
 /**
@@ -33,9 +36,13 @@ export interface RejectedUpdate {
   readonly reason: string;
 }
 
-export interface ServiceWatch extends ViewSubscription<ServiceState> {
-  /** Called when the client rejects an update of this service. */
-  recordRejection?(update: RejectedUpdate): void;
+export type ServiceWatch = ViewSubscription<ServiceState>;
+
+/** The destination of one stream's load reports. */
+export interface CallReporter {
+  /** A RollcallError that it throws ends the stream. */
+  report(reports: readonly ServiceReport[]): void;
+  close(): void;
 }
 
 export interface XdsBackend {
@@ -55,6 +62,13 @@ export interface XdsBackend {
    * any other failure ends the stream.
    */
   watchService(service: string, client: XdsClient, onChange: () => void): ServiceWatch;
+  /** Returns a reporter that adds the client's calls to the cluster's call statistics. */
+  openCallReporter(client: XdsClient): CallReporter;
+  /**
+   * Lists an ADS stream as a caller until the returned function is called. An agent omits it,
+   * because the cluster lists the agent instead.
+   */
+  trackCaller?(client: XdsClient, getStatus: () => CallerStatus): () => void;
   /**
    * Returns whether clients should use another server, because this one receives no updates. An
    * agent omits it: its clients have no other server, and its states have `staleMs` instead.

@@ -71,8 +71,3 @@ export function getResponse(
   if (only !== undefined) only.response = { version, bytes };
   return bytes;
 }
-
-/** Returns the resource name in a response's nonce. It is empty if the response had several. */
-export function getNameOfNonce(nonce: string): string {
-  return nonce.slice(nonce.indexOf('/') + 1);
-}

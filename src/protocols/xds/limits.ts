@@ -34,3 +34,9 @@ export const CATCH_UP_MS = ISOLATED_AFTER_MS + 1_000;
 export const ISOLATED_CONNECTION_MS = 3_000;
 /** Maximum number of addresses whose next connections an isolated member refuses. */
 export const REFUSED_ADDRESSES_MAX = 100_000;
+/** The interval of load reports. It is the shortest at which a member accepts call reports. */
+export const LOAD_REPORT_MS = 5_000;
+/** Maximum load reports that may arrive at once, as after a stall, or wait to be processed. */
+export const LOAD_REPORT_BURST = 16;
+/** Maximum calls in one load report: a million per second, which no client reaches. */
+export const LOAD_REPORT_CALLS_MAX = 1_000 * LOAD_REPORT_MS;

@@ -1,15 +1,18 @@
 /** The xDS backend of a member, which reads its own tree and applies its access rules. */
+
 import { CatalogCache } from '../../api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import type { Principal } from '../../api/member-fanout.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
+import { toReportBatches } from '../../catalog/load-reports.js';
+import type { CallerStatus } from '../../model/subscribers.js';
 import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
 import type { Service } from '../../server/member-api.js';
 import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { type AuthContext, withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
-import type { ServiceWatch, XdsBackend, XdsClient } from './backend.js';
+import type { CallReporter, ServiceWatch, XdsBackend, XdsClient } from './backend.js';
 import { ISOLATED_AFTER_MS } from './limits.js';
 
 export class MemberXdsBackend implements XdsBackend {
@@ -44,6 +47,23 @@ export class MemberXdsBackend implements XdsBackend {
 
   watchService(service: string, { principal }: XdsClient, onChange: () => void): ServiceWatch {
     return this.#catalogCache.watch(service, principal, onChange);
+  }
+
+  /** The member checks the `report` permission, as for any other caller. */
+  openCallReporter({ principal }: XdsClient): CallReporter {
+    const sink = { deliver: () => {}, unsentBytes: () => 0 };
+    const attachment = this.#service.attach({ ...principal, ordered: false }, sink);
+    return {
+      report: (reports) =>
+        attachment.submit(
+          toReportBatches(reports).map((services) => ({ type: 'calls', services })),
+        ),
+      close: () => attachment.close('local'),
+    };
+  }
+
+  trackCaller({ principal }: XdsClient, getStatus: () => CallerStatus): () => void {
+    return this.#service.trackCaller(principal, getStatus);
   }
 
   isIsolated(): boolean {

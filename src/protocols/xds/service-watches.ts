@@ -3,7 +3,7 @@ import type { SharedBudget } from '../../admission/fair-share.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import type { Time } from '../../lib/environment.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
-import type { RejectedUpdate, ServiceWatch, XdsBackend, XdsClient } from './backend.js';
+import type { ServiceWatch, XdsBackend, XdsClient } from './backend.js';
 
 interface Options {
   readonly backend: XdsBackend;
@@ -59,8 +59,8 @@ export class ServiceWatches {
     for (const entry of this.#entries.values()) entry.hasChanged = true;
   }
 
-  recordRejection(service: string, update: RejectedUpdate): void {
-    this.#entries.get(service)?.watch.recordRejection?.(update);
+  get services(): ReadonlySet<string> {
+    return new Set(this.#entries.keys());
   }
 
   close(): void {

@@ -1,4 +1,5 @@
 /** The xDS listener, which a member and an agent run over their own backends. */
+
 import { SharedBudget } from '../../admission/fair-share.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
@@ -20,7 +21,8 @@ import {
   XDS_STREAMS_PER_CONNECTION_MAX,
   XDS_WATCHES_MAX,
 } from './limits.js';
-import { ADS_SERVICE } from './schema.js';
+import { LrsStream } from './lrs-stream.js';
+import { ADS_SERVICE, LRS_SERVICE } from './schema.js';
 
 export interface XdsOptions {
   readonly backend: XdsBackend;
@@ -49,6 +51,10 @@ export async function listenForXds(
   server.add(withSafeDecoders(ADS_SERVICE), {
     StreamAggregatedResources: (call: ServerCall) =>
       acceptStream(call, context, (client) => new AdsStream(context, call, client)),
+  });
+  server.add(withSafeDecoders(LRS_SERVICE), {
+    StreamLoadStats: (call: ServerCall) =>
+      acceptStream(call, context, (client) => new LrsStream(context, call, client)),
   });
   const rejector = new ConnectionRejector();
   const failover = new Failover(time, () => options.backend.isIsolated?.() === true);

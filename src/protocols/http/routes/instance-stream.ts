@@ -19,7 +19,7 @@ import { truncateOutput } from '../../../health/check-output.js';
 import type { Time } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../../model/instance.js';
-import { CALLER_TEXT_BYTES_MAX, HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX, USER_AGENT_BYTES_MAX } from '../../../model/limits.js';
 import { toSettingsMessage } from '../../../rpc/proto-conversions.js';
 import { toJson } from '../../../rpc/proto-json.js';
 import { getAgeHeader } from '../response-writer.js';
@@ -63,7 +63,7 @@ export function streamService(
 function trackCaller(c: Request, { context }: DiscoveryDeps, stream: EventStream): void {
   if (context.service === undefined) return;
   const services = new Set([c.req.param('service')!]);
-  const userAgent = truncateOutput(c.req.header('user-agent') ?? '', CALLER_TEXT_BYTES_MAX);
+  const userAgent = truncateOutput(c.req.header('user-agent') ?? '', USER_AGENT_BYTES_MAX);
   const untrack = context.service.trackCaller(getPrincipal(c), () => {
     return { protocol: 'sse', label: '', userAgent, services, behindSinceMs: stream.fullSinceMs };
   });

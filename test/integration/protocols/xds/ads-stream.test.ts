@@ -1,9 +1,11 @@
 /** Tests the ADS stream over a backend whose states the test sets. */
+
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
-import type { RejectedUpdate, XdsBackend } from '../../../../src/protocols/xds/backend.js';
+import type { CallerStatus } from '../../../../src/model/subscribers.js';
+import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
 import { CATCH_UP_MS, RESOURCE_NAMES_MAX } from '../../../../src/protocols/xds/limits.js';
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
 import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
@@ -28,7 +30,7 @@ function toState(ids: readonly string[], revision: number): ServiceState {
 
 class ScriptedBackend implements XdsBackend {
   readonly listeners = new Set<() => void>();
-  readonly rejections: (RejectedUpdate & { service: string })[] = [];
+  readonly callers = new Set<() => CallerStatus>();
   readonly #states = new Map<string, ServiceState>();
 
   readonly authenticate: XdsBackend['authenticate'] = (_call, authorization, onAuthenticated) => {
@@ -41,9 +43,19 @@ class ScriptedBackend implements XdsBackend {
       ready: async () => {},
       getState: () => this.#states.get(service) ?? toState([], 1),
       stop: () => void this.listeners.delete(onChange),
-      recordRejection: (update) => void this.rejections.push({ ...update, service }),
     };
   };
+
+  readonly openCallReporter = () => ({ report: () => {}, close: () => {} });
+
+  trackCaller(_client: unknown, getStatus: () => CallerStatus): () => void {
+    this.callers.add(getStatus);
+    return () => void this.callers.delete(getStatus);
+  }
+
+  get statuses(): CallerStatus[] {
+    return [...this.callers].map((getStatus) => getStatus());
+  }
 
   set(service: string, state: ServiceState): void {
     this.#states.set(service, state);
@@ -148,12 +160,11 @@ test('rejected updates are recorded and not resent, and logged only once', async
   for (let i = 0; i < 50; i++)
     client.request('assignment', ['db', 'web'], { responseNonce: nonce, errorDetail });
   await expectNoUpdate(client);
-  const rejection = {
-    service: 'web',
-    type: 'ClusterLoadAssignment',
+  const rejectedUpdate = {
+    resourceType: 'ClusterLoadAssignment',
     reason: 'bad '.padEnd(1_024, 'x'),
   };
-  expect(backend.rejections).toEqual(Array(50).fill(rejection));
+  expect(backend.statuses).toMatchObject([{ label: 'app', rejectedUpdate }]);
   expect(updates).toEqual({ sent: 3, rejected: 50 });
   expect(warn).toHaveBeenCalledOnce();
   expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
@@ -172,10 +183,14 @@ test('a stream that is not read skips to the newest state, and delays no other',
     backend.set('web', toState([`change-${i}`, ...ids], 1 + i));
     expect((await fast.nextAssignment()).ids[0]).toBe(`change-${i}`);
   }
+  const countBehind = () =>
+    backend.statuses.filter(({ behindSinceMs }) => behindSinceMs !== undefined).length;
+  expect(countBehind()).toBe(1);
   slow.responses.resume();
   let received = 1;
   while ((await slow.nextAssignment()).ids[0] !== `change-${changes}`) received++;
   expect(received).toBeLessThan(changes / 2);
+  await eventually(() => countBehind() === 0);
 });
 
 const names = (count: number) => Array.from({ length: count }, (_, i) => `service-${i}`);

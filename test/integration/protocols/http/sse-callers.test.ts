@@ -1,0 +1,19 @@
+/** Tests that clients that stream a service as server-sent events are listed as its callers. */
+import { expect, onTestFinished, test } from 'vitest';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { connect } from '../../../support/client.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+
+test('each SSE client is listed as a caller until it disconnects', async () => {
+  const harness = await Harness.start({ extraListeners: [startHttpServer] });
+  onTestFinished(() => harness.stop());
+  await using client = connect(harness.address);
+  const url = `http://${harness.member.protocolServers[1]!.address}/api/v1/services/web`;
+  const headers = { accept: 'text/event-stream', 'user-agent': 'shop/2' };
+  const responses = await Promise.all([1, 2].map(() => fetch(url, { headers })));
+  const list = async () => (await client.admin.diagnosis.callers({ service: 'web' })).callers;
+  const caller = { name: '127.0.0.1', protocol: 'sse', userAgent: 'shop/2', state: 'current' };
+  expect(await list()).toMatchObject([caller, caller]);
+  for (const { body } of responses) await body!.cancel();
+  await expect.poll(list, { timeout: 20_000 }).toEqual([]);
+});
