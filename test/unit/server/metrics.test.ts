@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { CallTimes, NO_CALLS } from '../../../src/lib/latency-histogram.js';
 import { limitServiceLabels } from '../../../src/server/metrics/metric-definitions.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
@@ -202,4 +203,18 @@ test('docs/reference/metrics.md lists exactly the exported metrics, with their h
   const text = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
   const rows = text.split('\n').filter((line) => line.startsWith('| `rollcall_'));
   expect(rows.sort()).toEqual((await listMetricRows()).sort());
+});
+
+test('a scrape counts untimed calls, but neither as errors nor in the latency histogram', async () => {
+  const metrics = createMetrics();
+  const times = new CallTimes();
+  times.merge({ ...NO_CALLS, untimedCalls: 10, untimedFailures: 4 });
+  const calls = { ...SAMPLE_SCRAPE.calls, services: [{ service: 'web', times }] };
+  metrics.setSource(() => ({ ...SAMPLE_SCRAPE, calls }));
+  const lines = (await metrics.registry.metrics()).split('\n');
+  expect(lines.filter((line) => line.startsWith('rollcall_service_call'))).toEqual([
+    'rollcall_service_calls_total{service="web",result="ok"} 6',
+    'rollcall_service_calls_total{service="web",result="error"} 0',
+    'rollcall_service_calls_total{service="web",result="not_ok"} 4',
+  ]);
 });
