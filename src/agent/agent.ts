@@ -17,7 +17,7 @@ import type { AgentContext, AgentSettings, Listener, PreparedChange } from './co
 import { FixedPorts } from './proxy/fixed-ports.js';
 import { type Registry, startRegistry } from './registry/registry.js';
 
-export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'http'] as const;
+export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
 export type AgentListenerName = (typeof AGENT_LISTENERS)[number];
 
 export interface AgentOptions {
@@ -173,6 +173,8 @@ export class Agent {
         return startConsulApi(context, { listen, catalog, instances, identities });
       },
       dns: async (listen) => (await import('./apis/dns.js')).startDns(context, { listen, catalog }),
+      xds: async (listen) =>
+        (await import('./apis/xds.js')).startXds(context, { listen, catalog, identities }),
       http: async (listen) => {
         const { startHttpApi } = await import('./apis/http.js');
         return startHttpApi(context, { listen, catalog, identities, getReadiness });

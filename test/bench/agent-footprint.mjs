@@ -40,7 +40,7 @@ function writeServices(port) {
 
 async function startRollcallAgent(endpoints) {
   const [port] = await freePorts(1);
-  const others = ['proxy', 'dns', 'http'].flatMap((name) => [`--${name}-port`, 'auto']);
+  const others = ['proxy', 'dns', 'xds', 'http'].flatMap((name) => [`--${name}-port`, 'auto']);
   const flags = ['--services', servicesDir, '--data-dir', join(dir, 'agent'), ...others];
   const args = [COMMAND, 'agent', '--endpoints', endpoints, '--consul-port', `${port}`, ...flags];
   return { child: start(process.execPath, args), port };

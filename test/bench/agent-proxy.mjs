@@ -58,7 +58,7 @@ function startHaproxy(name, lines) {
 
 const PROXIES = {
   'rollcall agent': ({ port, endpoints }) => {
-    const disabled = ['consul', 'dns', 'http'].flatMap((api) => [`--${api}-port`, 'off']);
+    const disabled = ['consul', 'dns', 'xds', 'http'].flatMap((api) => [`--${api}-port`, 'off']);
     const args = [
       'agent',
       '--data-dir',

@@ -3,6 +3,7 @@ import { Registry } from 'prom-client';
 import { startConsulApi } from '../../src/agent/apis/consul.js';
 import { startDns } from '../../src/agent/apis/dns.js';
 import { startHttpApi } from '../../src/agent/apis/http.js';
+import { startXds } from '../../src/agent/apis/xds.js';
 import { AgentCatalog } from '../../src/agent/catalog/agent-catalog.js';
 import type { AgentContext } from '../../src/agent/context.js';
 import type { LocalInstances } from '../../src/agent/local-instances.js';
@@ -41,18 +42,25 @@ export async function startAgentApis(
   const catalog = new AgentCatalog(context, identities);
   const options = { listen: '127.0.0.1:0', catalog, identities, getReadiness };
   const dns = await startDns(context, options);
+  const xds = await startXds(context, options);
   const http = await startHttpApi(context, options);
   const consul = await startConsulApi(context, { ...options, instances: {} as LocalInstances });
   const proxy = await startProxy(context, options);
   let closing: Promise<void> | undefined;
   const closeAll = async () => {
     catalog.close();
-    await Promise.all([dns, http, consul, proxy].map((listener) => listener.close(0)));
+    await Promise.all([dns, xds, http, consul, proxy].map((listener) => listener.close(0)));
     await context.client.close();
   };
   const close = () => (closing ??= closeAll());
   return {
-    at: { dns: dns.address, http: http.address, consul: consul.address, proxy: proxy.address },
+    at: {
+      dns: dns.address,
+      xds: xds.address,
+      http: http.address,
+      consul: consul.address,
+      proxy: proxy.address,
+    },
     context,
     options,
     close,

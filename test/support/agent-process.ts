@@ -6,7 +6,7 @@ import { freePorts } from './ports.js';
 import { type Process, Processes, type ProcessResult } from './processes.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
-const LISTENERS = ['proxy', 'consul', 'dns', 'http'] as const;
+const LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
 
 export class AgentProcess {
   readonly cli = new Processes();
@@ -32,8 +32,8 @@ export class AgentProcess {
   /** Starts the agent, and resolves when it is ready. */
   async start(...flags: readonly string[]): Promise<void> {
     if (this.ports === undefined) {
-      const [proxy = 0, consul = 0, dns = 0, http = 0] = await freePorts(LISTENERS.length);
-      this.ports = { proxy, consul, dns, http };
+      const [proxy = 0, consul = 0, dns = 0, xds = 0, http = 0] = await freePorts(LISTENERS.length);
+      this.ports = { proxy, consul, dns, xds, http };
     }
     const ports = LISTENERS.flatMap((name) => [`--${name}-port`, `${this.ports[name]}`]);
     const directories = ['--services', this.servicesDir, '--data-dir', this.dataDir];

@@ -18,6 +18,7 @@ const PORTS = [
   ['proxy', 8658, 'the HTTP proxy'],
   ['consul', 8500, 'the Consul HTTP API'],
   ['dns', 8600, 'DNS queries'],
+  ['xds', 18000, 'gRPC clients that use xDS'],
   ['http', 8657, 'the REST API, metrics and /readyz'],
 ] as const;
 
@@ -75,7 +76,7 @@ export function addAgent(program: Command): void {
     .action((flags: AgentFlags) => start(command, flags))
     .examples([
       ['--services /etc/rollcall/services', 'register the services of this host'],
-      ['--consul-port off --dns-port off', 'run only the proxy and the REST API'],
+      ['--consul-port off --dns-port off', 'run without the Consul API and DNS'],
     ])
     .addHelpText('after', AGENT_HELP);
   addControl(command, 'reload', 'apply the service files, or change nothing if one is invalid');

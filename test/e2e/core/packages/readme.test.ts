@@ -205,7 +205,7 @@ describe("commands and programs run in the demo's directory", () => {
 
   test('the README agent example registers a Python server and calls it through the proxy', async () => {
     const [port, proxyPort] = await freePorts(2);
-    const ports = `--proxy-port ${proxyPort} --consul-port auto --dns-port auto`;
+    const ports = `--proxy-port ${proxyPort} --consul-port auto --dns-port auto --xds-port auto`;
     const script = AGENT.replaceAll('npx --no rollcall', `"${process.execPath}" "${MAIN}"`)
       .replace(' agent ', ` agent ${ports} `)
       .replaceAll('8001', `${port}`)
