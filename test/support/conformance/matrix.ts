@@ -15,6 +15,7 @@ import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startXdsServer } from '../../../src/protocols/xds/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
@@ -32,6 +33,7 @@ const ADAPTERS = {
   consul: startConsulServer,
   eureka: startEurekaServer,
   dns: startDnsServer,
+  xds: startXdsServer,
   zookeeper: startZooKeeperServer,
 };
 const SHORT_TTL_MS = 4_000;

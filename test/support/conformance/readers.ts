@@ -14,6 +14,7 @@ import { runRenderLoop } from '../../../src/cli/commands/render/render-loop.js';
 import { parseTemplate } from '../../../src/cli/commands/render/template.js';
 import { ChangeType, Consistency, type Instance, InstanceState } from '../../../src/gen/index.js';
 import { isRollcallError } from '../../../src/model/errors.js';
+import { ADS_SERVICE, TYPE_URLS, xdsCodec } from '../../../src/protocols/xds/schema.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../client.js';
 import { createDnsClient } from '../protocols/dns/query.js';
@@ -24,7 +25,7 @@ import { ServiceCache } from './service-cache.js';
 
 /** HOST:PORT of each listener of one member. */
 export type Listeners = Readonly<
-  Record<'grpc' | 'http' | 'consul' | 'eureka' | 'dns' | 'zookeeper', string>
+  Record<'grpc' | 'http' | 'consul' | 'eureka' | 'dns' | 'xds' | 'zookeeper', string>
 >;
 
 /**
@@ -255,6 +256,68 @@ const dnsSrv: Reader = {
   }),
 };
 
+function decodeAssignment(bytes: Uint8Array): Endpoint[] {
+  const { endpoints } = xdsCodec('ClusterLoadAssignment').decode(bytes);
+  return endpoints.map(({ lbEndpoints, loadBalancingWeight }) => {
+    const { address, portValue: port } = lbEndpoints[0]!.endpoint!.address!.socketAddress!;
+    return { address, port, weight: loadBalancingWeight!.value };
+  });
+}
+
+/** Opens an ADS stream on a connection of its own, and returns the function that closes both. */
+function watchAssignment(
+  address: string,
+  service: string,
+  onEndpoints: (endpoints: Endpoint[]) => void,
+  onError: (error: Error) => void,
+): () => void {
+  const options = { 'grpc.use_local_subchannel_pool': 1 };
+  const client = new Client(address, credentials.createInsecure(), options);
+  const { path, requestSerialize, responseDeserialize } = ADS_SERVICE.StreamAggregatedResources;
+  const call = client
+    .makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
+    .on('data', ({ resources }) => onEndpoints(decodeAssignment(resources[0].value)))
+    .on('error', onError);
+  call.write({ node: { id: 'test' }, typeUrl: TYPE_URLS.assignment, resourceNames: [service] });
+  return () => {
+    call.cancel();
+    client.close();
+  };
+}
+
+/** Like a gRPC client, it keeps its last endpoints when the stream fails, and reconnects. */
+const xds: Reader = {
+  name: 'xDS',
+  weights: 'listed',
+  suspects: 'unmarked',
+  isStream: true,
+  open({ xds }, service) {
+    let endpoints: readonly Endpoint[] | undefined;
+    let failure: Error | undefined;
+    const watch = () => {
+      let hasFailed = false;
+      const onError = (error: Error) => {
+        failure = error;
+        hasFailed = true;
+      };
+      const close = watchAssignment(xds, service, (list) => (endpoints = list), onError);
+      return { close, hasFailed: () => hasFailed };
+    };
+    let stream = watch();
+    return {
+      async read() {
+        if (stream.hasFailed()) {
+          stream.close();
+          stream = watch();
+        }
+        if (endpoints !== undefined) return endpoints;
+        throw failure ?? new Error('the stream has sent no assignment yet');
+      },
+      close: () => stream.close(),
+    };
+  },
+};
+
 interface ConsulEntry {
   readonly Service: { Address: string; Port: number; Weights: { Passing: number } };
   readonly Checks: readonly { Output: string }[];
@@ -412,6 +475,7 @@ export const READERS: readonly Reader[] = [
   serverSentEvents,
   dnsA,
   dnsSrv,
+  xds,
   consulPassing,
   eureka,
   prometheus,
@@ -427,6 +491,7 @@ export const AGENT_API_READERS: readonly Reader[] = [
   serverSentEvents,
   dnsA,
   dnsSrv,
+  xds,
   consulPassing,
   prometheus,
 ];
