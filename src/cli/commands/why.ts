@@ -39,6 +39,7 @@ import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
+import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
   toEventJson,
@@ -102,7 +103,11 @@ async function explainService(client: Client, service: string, output: Output): 
   if (isEmpty && !(await client.admin.service(service)).exists)
     throw await serviceNotFoundError(client, service);
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
-  const lines = [...describeDeparted(serviceState, Date.now()), ...explainServiceHealth(instances)];
+  const lines = [
+    ...describeDeparted(serviceState, Date.now()),
+    ...explainServiceHealth(instances),
+    ...explainXdsExclusions(service, instances),
+  ];
   for (const line of lines) printText(line);
 }
 
@@ -170,6 +175,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
+    ...explainXdsExclusion(current?.serviceInstances ?? [], details.id),
     ...(current?.restored === undefined ? [] : [describeRestored(current.restored, now)]),
     // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has
     // left: then that follows the description of how it left.
@@ -459,6 +465,8 @@ interface StartingDetails {
 
 interface CurrentInstance {
   readonly instance: Instance;
+  /** All instances of the service, including this one. */
+  readonly serviceInstances?: readonly Instance[];
   /** When the instance registered, in Unix milliseconds by the leader's clock. */
   readonly joinedTime: number;
   readonly changedTime: number;
@@ -501,7 +509,7 @@ export async function fetchInstanceDetails(
   name: InstanceName,
 ): Promise<InstanceDetails> {
   const { service, id } = name;
-  const [node, overrides, serviceDepartures, suspect] = await Promise.all([
+  const [{ node, instances }, overrides, serviceDepartures, suspect] = await Promise.all([
     readInstanceNode(client, name),
     client.admin.overrides({ service }),
     client.admin.departures(service),
@@ -520,6 +528,7 @@ export async function fetchInstanceDetails(
       ? undefined
       : {
           instance,
+          serviceInstances: instances,
           joinedTime: node.stat.createTime,
           changedTime: node.stat.modifyTime,
           session: node.stat.owner,
@@ -563,13 +572,15 @@ export async function fetchInstanceDetails(
 async function readInstanceNode(
   client: Client,
   { service, id }: InstanceName,
-): Promise<TreeNode | undefined> {
+): Promise<{ readonly node?: TreeNode; readonly instances: readonly Instance[] }> {
   const node = await client.get(instancePath(service, id));
-  if (node === undefined) return undefined;
+  if (node === undefined) return { instances: [] };
   const { instances } = await client.instances(service);
   const { checks = [], maintenance = [], revision } = instances.find((row) => row.id === id) ?? {};
-  if (revision === undefined || checks.length + maintenance.length === 0) return node;
-  return { ...node, extension: toClientExtension({ checks, maintenance, revision }) };
+  if (revision === undefined || checks.length + maintenance.length === 0)
+    return { node, instances };
+  const extension = toClientExtension({ checks, maintenance, revision });
+  return { node: { ...node, extension }, instances };
 }
 
 async function readSuspect(
