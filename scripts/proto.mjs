@@ -148,9 +148,7 @@ function generateModule(source, objects) {
   const name = getModuleName({ filename: source });
   const imports = new Map();
   const parts = objects.map((object) => generateDeclaration(object, name, imports));
-  const head = [
-    `/** Generated from proto/${source} by scripts/proto.mjs: do not edit. */`,
-  ];
+  const head = [`/** Generated from proto/${source} by scripts/proto.mjs: do not edit. */`];
   if (objects.some((object) => object instanceof protobuf.Service)) {
     head.push("import type { Method } from '../rpc/message-types.js';");
   }
