@@ -65,7 +65,7 @@ let addressCounter = 0;
 const programs: Program[] = [];
 
 beforeAll(async () => {
-  const adapters = { consul: true, eureka: true, dns: true, zookeeper: true };
+  const adapters = { consul: true, eureka: true, dns: true, xds: true, zookeeper: true };
   const cluster = await TestCluster.start({
     ...adapters,
     onEnd: (close) => (closeCluster = close),
@@ -76,6 +76,7 @@ beforeAll(async () => {
     consul: `127.0.0.1:${member.consulPort}`,
     eureka: `127.0.0.1:${member.eurekaPort}`,
     dns: `127.0.0.1:${member.dnsPort}`,
+    xds: `127.0.0.1:${member.xdsPort}`,
     zookeeper: `127.0.0.1:${member.zookeeperPort}`,
   }));
   client = connect(cluster.endpoints);
