@@ -6,7 +6,7 @@
  */
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { ISOLATED_CONNECTION_MS, REFUSED_ADDRESSES_MAX } from './limits.js';
+import { ISOLATED_CONNECTION_MS, REFUSAL_MS, REFUSED_ADDRESSES_MAX } from './limits.js';
 
 const CHECK_INTERVAL_MS = 500;
 
@@ -20,7 +20,7 @@ export class Failover {
   readonly #isIsolated: () => boolean;
   readonly #acceptedAtMs = new Map<TrackedConnection, number>();
   /** For each address, the number of closed connections whose successor is yet to be refused. */
-  #refusals: LruCache<string, number> | undefined;
+  #refusals: LruCache<string, { count: number; readonly untilMs: number }> | undefined;
   #stopChecking: Cancel | undefined;
 
   constructor(time: Time, isIsolated: () => boolean) {
@@ -31,9 +31,10 @@ export class Failover {
   /** Returns whether a new connection from the address may be served. */
   admit(address: string): boolean {
     if (!this.#isIsolated()) this.#refusals = undefined;
-    const refusals = this.#refusals?.get(address) ?? 0;
-    if (refusals > 0) this.#refusals?.set(address, refusals - 1);
-    return refusals === 0;
+    const refusals = this.#getRefusals(address);
+    if (refusals === undefined || refusals.count === 0) return true;
+    refusals.count--;
+    return false;
   }
 
   /** Tracks a connection, and returns the function to call when it has closed. */
@@ -41,6 +42,11 @@ export class Failover {
     this.#acceptedAtMs.set(connection, this.#time.nowMs());
     this.#stopChecking ??= this.#time.every(CHECK_INTERVAL_MS, () => this.#check());
     return () => this.#untrack(connection);
+  }
+
+  #getRefusals(address: string) {
+    const refusals = this.#refusals?.get(address);
+    return refusals !== undefined && refusals.untilMs > this.#time.nowMs() ? refusals : undefined;
   }
 
   #untrack(connection: TrackedConnection): void {
@@ -55,7 +61,8 @@ export class Failover {
     this.#refusals ??= new LruCache(REFUSED_ADDRESSES_MAX);
     for (const [connection, acceptedAtMs] of this.#acceptedAtMs) {
       if (this.#time.nowMs() - acceptedAtMs < ISOLATED_CONNECTION_MS) continue;
-      this.#refusals.set(connection.address, (this.#refusals.get(connection.address) ?? 0) + 1);
+      const count = (this.#getRefusals(connection.address)?.count ?? 0) + 1;
+      this.#refusals.set(connection.address, { count, untilMs: this.#time.nowMs() + REFUSAL_MS });
       this.#untrack(connection);
       connection.abort();
     }

@@ -32,6 +32,11 @@ export const ISOLATED_AFTER_MS = 3_000;
 export const CATCH_UP_MS = ISOLATED_AFTER_MS + 1_000;
 /** How long an isolated member keeps a new connection, so that the client gets its first lists. */
 export const ISOLATED_CONNECTION_MS = 3_000;
+/**
+ * How long an isolated member waits for a client to reconnect, in order to refuse it. Clients take
+ * up to 9 s. Without a limit, one that has exited would leave its refusal to a new client.
+ */
+export const REFUSAL_MS = 10_000;
 /** Maximum number of addresses whose next connections an isolated member refuses. */
 export const REFUSED_ADDRESSES_MAX = 100_000;
 /** The interval of load reports. It is the shortest at which a member accepts call reports. */

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { Failover } from '../../../../src/protocols/xds/failover.js';
-import { ISOLATED_CONNECTION_MS } from '../../../../src/protocols/xds/limits.js';
+import { ISOLATED_CONNECTION_MS, REFUSAL_MS } from '../../../../src/protocols/xds/limits.js';
 import { FastForwardClock } from '../../../support/fast-forward-clock.js';
 
 test('an isolated member refuses one connection for each that it closed, until it recovers', async () => {
@@ -18,4 +18,14 @@ test('an isolated member refuses one connection for each that it closed, until i
   expect(admitted).toEqual([true, false, false, true]);
   isIsolated = false;
   expect(failover.admit('b')).toBe(true);
+});
+
+test('an isolated member does not refuse a connection long after it closed the last', async () => {
+  const time = new FastForwardClock();
+  const failover = new Failover(time, () => true);
+  const abort = vi.fn();
+  failover.track({ address: 'a', abort });
+  await time.advance(ISOLATED_CONNECTION_MS + REFUSAL_MS + 1_000);
+  expect(abort).toHaveBeenCalledOnce();
+  expect(failover.admit('a')).toBe(true);
 });
