@@ -1,12 +1,19 @@
 /** Tests a member's xDS listener: updates, authentication, revocation and failover. */
-import { status } from '@grpc/grpc-js';
+import { credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { startXdsServer } from '../../../../src/protocols/xds/server.js';
+import { type ProtocolContext, scopeToNamespace } from '../../../../src/server/protocol-adapter.js';
 import { startTestCluster } from '../../../../src/testing/cluster.js';
 import { connect } from '../../../support/client.js';
-import { Harness } from '../../../support/protocols/grpc/harness.js';
+import {
+  issueClientCertificate,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../../support/credentials.js';
+import { Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
+import { TestCredentialSource } from '../../../support/transport/support.js';
 
 const register = (client: Client, id: string) =>
   client.register('web', { address: '10.0.0.1', port: id.charCodeAt(0) }, { id });
@@ -32,7 +39,19 @@ describe('with enforced access rules', () => {
     const { address } = harness.member.protocolServers[1]!;
     const watch = (options: AdsClientOptions, name = 'web') =>
       new AdsClient(address, options).request('assignment', [name]);
-    return { harness, admin, access, token, watch };
+    const listen = async (overrides: Partial<ProtocolContext>) => {
+      const { service, metrics } = harness.member;
+      const context = { service, metrics, registry: metrics.registry, time: harness.time };
+      const server = await startXdsServer({
+        ...context,
+        logger: NOOP_LOGGER,
+        listen: '127.0.0.1:0',
+        ...overrides,
+      });
+      onTestFinished(() => server.close(0));
+      return server.address;
+    };
+    return { harness, admin, adminToken, access, token, watch, listen };
   }
 
   test('a token in the node or in a header may read only its services', async () => {
@@ -44,6 +63,35 @@ describe('with enforced access rules', () => {
     expect((await watch({}).responses.end())?.code).toBe(status.PERMISSION_DENIED);
     const failure = await watch(inMetadata(`${token.slice(0, -4)}AAAA`)).responses.end();
     expect(failure?.code).toBe(status.UNAUTHENTICATED);
+  });
+
+  test('a client certificate has the roles of its identity', async () => {
+    const { access, listen } = await setUp();
+    await access.setRoles('cert:app', ['caller']);
+    const ca = await mintAuthority('demo', 2);
+    const serverPair = await issueMemberCertificate(ca, 'a', { hosts: ['localhost'] });
+    const source = new TestCredentialSource(serverPair, ca.cert);
+    const address = await listen({ tls: { source, mode: 'require', cluster: 'demo' } });
+    const watchAs = async (name: string) => {
+      const { key, cert } = await issueClientCertificate(ca, name);
+      const tls = credentials.createSsl(Buffer.from(ca.cert), Buffer.from(key), Buffer.from(cert));
+      const target = address.replace('127.0.0.1', 'localhost');
+      return new AdsClient(target, { tls }).request('assignment', ['web']);
+    };
+    expect((await (await watchAs('app')).nextAssignment()).name).toBe('web');
+    expect((await (await watchAs('other')).responses.end())?.code).toBe(status.PERMISSION_DENIED);
+  });
+
+  test('a listener with a namespace serves only its instances, and counts the update', async () => {
+    const { harness, admin, adminToken, listen } = await setUp();
+    const { service, metrics } = harness.member;
+    await admin.admin.createNamespace('team');
+    await using team = connect(harness.address, { token: adminToken, namespace: 'team' });
+    await Promise.all([register(admin, 'a'), register(team, 'b')]);
+    const address = await listen({ service: scopeToNamespace(service, 'team') });
+    const client = new AdsClient(address, inMetadata(adminToken)).request('assignment', ['web']);
+    expect((await client.nextAssignment()).ids).toEqual(['b']);
+    expect(await metrics.registry.metrics()).toContain('xds_updates_total{result="sent"} 1');
   });
 
   test('a stream keeps receiving updates after an unrelated rule has changed', async () => {

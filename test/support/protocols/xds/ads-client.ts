@@ -1,5 +1,11 @@
 /** A scripted ADS client with its own connection. It sends no ACKs unless a test does. */
-import { Client, type ClientDuplexStream, credentials, Metadata } from '@grpc/grpc-js';
+import {
+  type ChannelCredentials,
+  Client,
+  type ClientDuplexStream,
+  credentials,
+  Metadata,
+} from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import type { DiscoveryRequest, DiscoveryResponse, Node } from '../../../../src/gen/xds.js';
 import { ADS_SERVICE, TYPE_URLS, xdsCodec } from '../../../../src/protocols/xds/schema.js';
@@ -11,6 +17,7 @@ type Request = Outgoing<DiscoveryRequest>;
 export interface AdsClientOptions {
   readonly node?: Outgoing<Node>;
   readonly authorization?: string;
+  readonly tls?: ChannelCredentials;
 }
 
 export class AdsClient {
@@ -19,10 +26,13 @@ export class AdsClient {
   #node: Outgoing<Node> | undefined;
 
   /** The client is closed when the current test ends. */
-  constructor(address: string, { node = { id: 'test' }, authorization }: AdsClientOptions = {}) {
+  constructor(
+    address: string,
+    { node = { id: 'test' }, authorization, tls }: AdsClientOptions = {},
+  ) {
     const { path, requestSerialize, responseDeserialize } = ADS_SERVICE.StreamAggregatedResources;
     const options = { 'grpc.use_local_subchannel_pool': 1 };
-    const client = new Client(address, credentials.createInsecure(), options);
+    const client = new Client(address, tls ?? credentials.createInsecure(), options);
     const headers = new Metadata();
     if (authorization !== undefined) headers.set('authorization', authorization);
     this.#call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, headers);
