@@ -10,6 +10,7 @@ import {
   RESOURCE_NAMES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
+import { connect } from '../../../support/client.js';
 import { AdsClient } from '../../../support/protocols/xds/ads-client.js';
 import { LrsClient } from '../../../support/protocols/xds/lrs-client.js';
 import { baseline } from '../../../support/rollouts.js';
@@ -50,7 +51,7 @@ async function setUp() {
   const open = (credential = token) => new LrsClient(member.xds!, credential);
   const startCanary = () =>
     startRollout(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
-  return { admin, member, token, readerToken, run, open, startCanary };
+  return { admin, adminToken, member, token, readerToken, run, open, startCanary };
 }
 
 test('load reports are counted for each instance, without latency and without effect on health', async () => {
@@ -132,7 +133,9 @@ test('invalid and excessive reports end the stream with a status, and are not co
 });
 
 test('an xDS client is listed as a caller with its last rejected update, and without its token', async () => {
-  const { admin, member, token, run } = await setUp();
+  const { adminToken, member, token, run } = await setUp();
+  // A member lists only its own callers.
+  await using admin = connect(member.endpoint, { token: adminToken, learnMembers: false });
   const metadata = { fields: { token: { stringValue: token } } };
   const node = { id: 'shop-1', userAgentName: 'gRPC Go', userAgentVersion: '1.86.0', metadata };
   const client = new AdsClient(member.xds!, { node });
