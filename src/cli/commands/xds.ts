@@ -87,6 +87,12 @@ async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<
     },
   };
   await printObject(bootstrap, 'json');
+  // An administrator's certificate in the environment is easily included by accident.
+  const certificate = channelCredentials.config?.certificate_file;
+  if (token !== undefined && certificate)
+    note(
+      `note: clients get the roles of both the token and ${certificate}; for the token alone, run this command without a client certificate`,
+    );
   if (process.env.ROLLCALL_NAMESPACE)
     note("note: the file names no namespace; clients use their token's, or the listener's");
   // Members do not advertise their xDS port, so the default is only an assumption.
@@ -105,7 +111,9 @@ async function warnIfUnreachable(server: string): Promise<void> {
   const { findConnectError } = await import('../../health/probes/probe.js');
   const error = await findConnectError(parseHostPort(server)!, PROBE_TIMEOUT_MS);
   if (error === undefined) return;
-  note(`note: cannot connect to ${server} (${error}); start members with --xds, or set --server`);
+  note(
+    `note: cannot connect to ${server} (${error}); set --server to the xds address that a member printed at startup, or start members with --xds`,
+  );
 }
 
 /** Credentials are opt-in, because this command often runs with an administrator's. */

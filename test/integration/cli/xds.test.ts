@@ -54,6 +54,14 @@ describe('rollcall xds bootstrap', () => {
     expect(node.metadata).toEqual({ token: TOKEN });
   });
 
+  test('warns if the file contains a client certificate as well as a token', async () => {
+    useTls();
+    const args = ['xds', 'bootstrap', ...REMOTE, '--with-credentials'];
+    expect((await run(...args)).notes).toContain('/tls/cert.pem');
+    vi.stubEnv('ROLLCALL_TOKEN', '');
+    expect((await run(...args)).notes).toBe('');
+  });
+
   test.each([
     ['a token would cross the network in plaintext', 'ROLLCALL_INSECURE', ''],
     ['there are no credentials to include', 'ROLLCALL_TOKEN', ''],
