@@ -93,6 +93,8 @@ async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<
     note(
       `note: clients get the roles of both the token and ${certificate}; for the token alone, run this command without a client certificate`,
     );
+  if (!flags.withCredentials && (process.env.ROLLCALL_TOKEN || process.env.ROLLCALL_TOKEN_FILE))
+    note("note: the file has no token; add --with-credentials to include this command's");
   if (process.env.ROLLCALL_NAMESPACE)
     note("note: the file names no namespace; clients use their token's, or the listener's");
   // Members do not advertise their xDS port, so the default is only an assumption.

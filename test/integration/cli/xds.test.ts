@@ -54,6 +54,11 @@ describe('rollcall xds bootstrap', () => {
     expect(node.metadata).toEqual({ token: TOKEN });
   });
 
+  test('warns if it omits the token of the command', async () => {
+    useTls();
+    expect((await run('xds', 'bootstrap', ...REMOTE)).notes).toContain('--with-credentials');
+  });
+
   test('warns if the file contains a client certificate as well as a token', async () => {
     useTls();
     const args = ['xds', 'bootstrap', ...REMOTE, '--with-credentials'];
