@@ -63,6 +63,7 @@ export const SLICES = {
   'compat/node': {},
   'compat/packages': {},
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
+  'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},
