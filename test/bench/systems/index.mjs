@@ -5,6 +5,7 @@ import { makeTempDir } from '../processes.mjs';
 import { consulVersion, startConsul } from './consul.mjs';
 import { etcdVersion, startEtcd } from './etcd.mjs';
 import { startFloor } from './floor.mjs';
+import { goControlPlaneVersion, startGoControlPlane } from './go-control-plane.mjs';
 import { startRollcall } from './rollcall.mjs';
 import { startZooKeeper, zooKeeperVersion } from './zookeeper.mjs';
 
@@ -17,9 +18,15 @@ const STARTERS = {
   consul: startConsul,
   etcd: startEtcd,
   zookeeper: startZooKeeper,
+  'go-control-plane': startGoControlPlane,
   'grpc-js': startFloor,
 };
-const VERSIONS = { etcd: etcdVersion, zookeeper: zooKeeperVersion, consul: consulVersion };
+const VERSIONS = {
+  etcd: etcdVersion,
+  zookeeper: zooKeeperVersion,
+  consul: consulVersion,
+  'go-control-plane': goControlPlaneVersion,
+};
 
 /** Names of the systems that `--beside` accepts. */
 export const PEERS = Object.keys(VERSIONS);

@@ -23,6 +23,7 @@ import { replace } from './replace.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkSet } from './sdk-set.mjs';
 import { unaryFloor, unaryGet, unarySet } from './unary.mjs';
+import { xdsFanout } from './xds-fanout.mjs';
 import { zkElsewhere } from './zk-elsewhere.mjs';
 import { zkFanout } from './zk-fanout.mjs';
 import { zkIdle } from './zk-idle.mjs';
@@ -35,6 +36,7 @@ export const WORKLOADS = [
   sdkSet,
   sdkClients,
   fanout,
+  xdsFanout,
   zkSet,
   zkGet,
   zkCreate,
