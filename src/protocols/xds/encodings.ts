@@ -7,7 +7,7 @@ import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { ResourceType } from './backend.js';
 import { ENCODINGS_PER_SERVICE_MAX } from './limits.js';
-import { encodeAssignment, encodeCluster, encodeListener } from './resources.js';
+import { encodeAssignment, encodeCluster, encodeListener, parseResourceName } from './resources.js';
 import { TYPE_URLS, xdsCodec } from './schema.js';
 
 export const URL_BY_TYPE: Readonly<Record<ResourceType, string>> = {
@@ -25,8 +25,10 @@ export interface Resource {
 
 const getEncodings = memoizeWeak((instances: ServiceState['instances']) => {
   const zones = new Set(instances.map(({ zone }) => zone));
+  const portNames = new Set(instances.flatMap(({ ports }) => Object.keys(ports)));
   return memoizeWeak((_: ServiceState['settings']) => ({
     zones,
+    portNames,
     resources: new LruCache<string, Resource>(ENCODINGS_PER_SERVICE_MAX),
   }));
 });
@@ -36,16 +38,19 @@ export function getResource(
   state: ServiceState,
   clientZone: string,
 ): Resource {
-  const { zones, resources } = getEncodings(state.instances)(state.settings);
+  const { zones, portNames, resources } = getEncodings(state.instances)(state.settings);
   // Clients choose their zones freely, so those without an instance share one encoding.
   const zone = type === 'ClusterLoadAssignment' && zones.has(clientZone) ? clientZone : '';
   const key = `${type}/${name}/${zone}`;
   let resource = resources.get(key);
   if (resource === undefined) {
     const encodeSettings = type === 'Listener' ? encodeListener : encodeCluster;
+    // Clients also choose port names freely, so an unknown one must not cost a pass over the list.
+    const portName = parseResourceName(name)?.portName;
+    const instances = portName === undefined || portNames.has(portName) ? state.instances : [];
     const bytes =
       type === 'ClusterLoadAssignment'
-        ? encodeAssignment(name, state, zone)
+        ? encodeAssignment(name, { instances, settings: state.settings }, zone)
         : encodeSettings(name, state.settings);
     resource = { name, bytes };
     resources.set(key, resource);

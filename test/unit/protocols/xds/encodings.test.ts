@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
 import { getResource, getResponse } from '../../../../src/protocols/xds/encodings.js';
 import { instance } from '../../../support/instance.js';
@@ -17,4 +17,13 @@ test('streams share one response for each zone with instances, and one for all o
     getResponse(type, [getResource({ type, name: 'web' }, { ...state }, zone)], version);
   expect(new Set(['a', 'x', 'a', 'y', ''].map((zone) => respond(zone))).size).toBe(2);
   expect(respond('a', 'c.1:2')).not.toEqual(respond('a'));
+});
+
+test('ports that no instance has do not each cost a pass over the instances', () => {
+  const getAddress = vi.fn(() => '10.0.0.1');
+  const web = Object.defineProperty(instance({ id: 'a' }), 'address', { get: getAddress });
+  const state = { instances: [web], settings: UNSET_SETTINGS } as unknown as ServiceState;
+  for (const name of ['web~p1', 'web~p2'])
+    getResource({ type: 'ClusterLoadAssignment', name }, state, '');
+  expect(getAddress).not.toHaveBeenCalled();
 });
