@@ -7,6 +7,7 @@
 
 import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { isRoutable } from '../../catalog/routing.js';
 import type { DiscoveryRequest } from '../../gen/xds.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
@@ -18,7 +19,6 @@ import type { RejectedUpdate, ResourceType, XdsClient } from './backend.js';
 import { type StreamContext, type StreamHandler, toDisplayText } from './client-stream.js';
 import { getResource, getResponse, type Resource, URL_BY_TYPE } from './encodings.js';
 import {
-  CATCH_UP_MS,
   NODE_FIELD_LENGTH_MAX,
   REJECTION_REASON_LENGTH_MAX,
   RESOURCE_NAMES_MAX,
@@ -26,9 +26,15 @@ import {
 } from './limits.js';
 import { parseResourceName } from './resources.js';
 import { ServiceWatches } from './service-watches.js';
-import { formatVersion, isAtLeast, parseVersion, type Version } from './versions.js';
+import {
+  formatVersion,
+  isSameOrLater,
+  mayReplace,
+  parseVersion,
+  type Version,
+} from './versions.js';
 
-/** How often a state that is older than the client's is read again. */
+/** How often a withheld state is read again. */
 const CATCH_UP_POLL_MS = 250;
 const TYPE_BY_URL = new Map(
   Object.entries(URL_BY_TYPE).map(([type, url]) => [url, type as ResourceType]),
@@ -75,7 +81,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
   readonly #types = new Map<ResourceType, TypeState>();
   readonly #untrack: (() => void) | undefined;
   #rejectedUpdate: CallerStatus['rejectedUpdate'];
-  /** When the send buffer became full. Undefined while it keeps up. */
+  /** Since when the send buffer has been full or a state withheld. Undefined while it keeps up. */
   #behindSinceMs: number | undefined;
   #haveNamesChanged = false;
   #isScheduled = false;
@@ -163,7 +169,8 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       this.#isScheduled = false;
       if (this.#call.isOver) return;
       for (const [type, typeState] of this.#types) this.#sendChanges(type, typeState);
-      if (this.#writer.hasCapacity()) this.#behindSinceMs = undefined;
+      const isWithholding = this.#cancelPoll !== undefined;
+      if (this.#writer.hasCapacity() && !isWithholding) this.#behindSinceMs = undefined;
       else this.#behindSinceMs ??= this.#context.time.nowMs();
     } catch (error) {
       this.#fail(error);
@@ -172,17 +179,17 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
 
   #watchServices(): void {
     this.#haveNamesChanged = false;
-    const services = new Set<string>();
+    const serviceByName = new Map<string, string>();
     for (const { subscriptions } of this.#types.values())
-      for (const { service } of subscriptions.values()) services.add(service);
-    this.#watches.set(services);
+      for (const { name, service } of subscriptions.values()) serviceByName.set(name, service);
+    this.#watches.set(serviceByName);
   }
 
   #sendChanges(type: ResourceType, typeState: TypeState): void {
     const updates: Update[] = [];
     for (const subscription of typeState.subscriptions.values()) {
-      const state = this.#watches.getState(subscription.service);
-      if (state === undefined || !this.#isNewEnough(subscription, state)) continue;
+      const state = this.#watches.getState(subscription.name);
+      if (state === undefined || !this.#maySend(subscription, state)) continue;
       // A stream that is not being read must not cause any encoding.
       if (!this.#writer.hasCapacity()) continue;
       const resource = getResource(subscription, state, this.#client.node.zone);
@@ -196,13 +203,23 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       this.#send(type, typeState, updates);
   }
 
-  #isNewEnough(subscription: Subscription, state: ServiceState): boolean {
-    const { previous } = subscription;
-    if (previous === undefined) return true;
+  /** Returns whether a state may be sent. If not, it is read again later. */
+  #maySend(subscription: Subscription, state: ServiceState): boolean {
+    const { type, previous, sent } = subscription;
+    if (sent !== undefined) return true;
     const { time, backend } = this.#context;
-    const isCurrent = state.staleMs === undefined && backend.isIsolated?.() !== true;
-    const isCaughtUp = isCurrent && time.nowMs() - previous.requestedAtMs >= CATCH_UP_MS;
-    if (isAtLeast(state, previous.version, isCaughtUp)) {
+    const isIsolated = backend.isIsolated?.() === true;
+    const isAssignment = type === 'ClusterLoadAssignment';
+    // An empty list fails calls at once. Without one, they wait until the client has moved.
+    const isUnconfirmedEmpty = isAssignment && isIsolated && !state.instances.some(isRoutable);
+    const isCurrent = state.staleMs === undefined && !isIsolated;
+    const isNewEnough =
+      previous === undefined ||
+      mayReplace(state, previous.version, {
+        isAssignment,
+        waitedMs: isCurrent ? time.nowMs() - previous.requestedAtMs : 0,
+      });
+    if (isNewEnough && !isUnconfirmedEmpty) {
       subscription.previous = undefined;
       return true;
     }
@@ -222,7 +239,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       subscription.sent = resource;
     }
     const resources = updates.map(({ resource }) => resource);
-    const response = getResponse(type, resources, formatVersion(typeState.version!));
+    const response = getResponse(type, resources, formatVersion(getVersionToSend(typeState)));
     if (response.length > XDS_RESPONSE_BYTES_MAX)
       throw new RollcallError(
         'QUOTA_EXCEEDED',
@@ -237,6 +254,17 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     // The call closes only when the client has read the status, which it may never do.
     this.close();
   }
+}
+
+/**
+ * While a resource is withheld, the client must keep the version that it came with. With an older
+ * one, its next stream would get the withheld state.
+ */
+function getVersionToSend({ subscriptions, version }: TypeState): Version {
+  for (const { previous } of subscriptions.values())
+    if (previous !== undefined && !isSameOrLater(version!, previous.version))
+      return previous.version;
+  return version!;
 }
 
 function validateRequest({ typeUrl, resourceNames }: DiscoveryRequest): ResourceType {

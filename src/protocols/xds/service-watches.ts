@@ -1,4 +1,7 @@
-/** The service watches of one ADS stream, with the last state of each. */
+/**
+ * The service watches of one ADS stream, with the last state of each. There is one for each resource
+ * name, so that the budget also bounds the names that differ only by their port.
+ */
 import type { SharedBudget } from '../../admission/fair-share.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import type { Time } from '../../lib/environment.js';
@@ -18,6 +21,7 @@ interface Options {
 }
 
 interface Entry {
+  readonly service: string;
   readonly watch: ServiceWatch;
   isReady: boolean;
   hasChanged: boolean;
@@ -32,15 +36,16 @@ export class ServiceWatches {
     this.#options = options;
   }
 
-  /** Watches exactly these services. */
-  set(services: ReadonlySet<string>): void {
-    for (const service of this.#entries.keys()) if (!services.has(service)) this.#stop(service);
-    for (const service of services) if (!this.#entries.has(service)) this.#start(service);
+  /** Watches exactly these resource names. */
+  set(serviceByName: ReadonlyMap<string, string>): void {
+    for (const name of this.#entries.keys()) if (!serviceByName.has(name)) this.#stop(name);
+    for (const [name, service] of serviceByName)
+      if (!this.#entries.has(name)) this.#start(name, service);
   }
 
   /** Returns undefined while the state is loading. Throws if the watch has failed. */
-  getState(service: string): ServiceState | undefined {
-    const entry = this.#entries.get(service);
+  getState(name: string): ServiceState | undefined {
+    const entry = this.#entries.get(name);
     if (entry === undefined || !entry.isReady || !entry.hasChanged) return entry?.state;
     entry.hasChanged = false;
     try {
@@ -49,7 +54,7 @@ export class ServiceWatches {
       // A member closes its views when the access rules change, which must not end the stream.
       const wasClosed = error instanceof RollcallError && error.code === 'UNAVAILABLE';
       if (!wasClosed || entry.state === undefined) throw error;
-      this.#restart(service, entry);
+      this.#restart(name, entry);
     }
     return entry.state;
   }
@@ -60,26 +65,26 @@ export class ServiceWatches {
   }
 
   get services(): ReadonlySet<string> {
-    return new Set(this.#entries.keys());
+    return new Set([...this.#entries.values()].map(({ service }) => service));
   }
 
   close(): void {
-    this.set(new Set());
+    this.set(new Map());
   }
 
-  #start(service: string): void {
+  #start(name: string, service: string): void {
     const { backend, budget, client, quotaKey, onChange, onError } = this.#options;
     if (budget.usageByKey.get(quotaKey) >= budget.share)
       throw overloadedError('this client subscribes to too many services: subscribe to fewer');
     let entry: Entry | undefined;
-    const isActive = () => entry !== undefined && this.#entries.get(service) === entry;
+    const isActive = () => entry !== undefined && this.#entries.get(name) === entry;
     const watch = backend.watchService(service, client, () => {
       if (!isActive()) return;
       entry!.hasChanged = true;
       onChange();
     });
-    entry = { watch, isReady: false, hasChanged: true, state: undefined };
-    this.#entries.set(service, entry);
+    entry = { service, watch, isReady: false, hasChanged: true, state: undefined };
+    this.#entries.set(name, entry);
     this.#count(1);
     watch.ready().then(
       () => {
@@ -90,22 +95,22 @@ export class ServiceWatches {
     );
   }
 
-  #stop(service: string): void {
-    const { watch } = this.#entries.get(service)!;
-    this.#entries.delete(service);
+  #stop(name: string): void {
+    const { watch } = this.#entries.get(name)!;
+    this.#entries.delete(name);
     this.#count(-1);
     watch.stop();
   }
 
   /** Replaces a watch later, because the member's API must not be called from its callbacks. */
-  #restart(service: string, entry: Entry): void {
+  #restart(name: string, entry: Entry): void {
     entry.isReady = false;
     entry.state = undefined;
     this.#options.time.defer(() => {
-      if (this.#entries.get(service) !== entry) return;
+      if (this.#entries.get(name) !== entry) return;
       try {
-        this.#stop(service);
-        this.#start(service);
+        this.#stop(name);
+        this.#start(name, entry.service);
       } catch (error) {
         this.#options.onError(error);
       }

@@ -3,7 +3,10 @@
  * version when it reconnects, so that a server that is behind does not send it an older list.
  */
 import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { route } from '../../catalog/routing.js';
 import { isLaterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
+import { RESTORED_SESSION_MS } from '../../model/limits.js';
+import { CATCH_UP_MS } from './limits.js';
 
 export type Version = Pick<ServiceState, 'clusterEpoch' | 'revision'>;
 
@@ -17,6 +20,30 @@ export function formatVersion({ clusterEpoch, revision }: Version): string {
 export function parseVersion(text: string): Version | undefined {
   const [, clusterEpoch, revision] = VERSION_PATTERN.exec(text) ?? [];
   return clusterEpoch === undefined ? undefined : { clusterEpoch, revision: Number(revision) };
+}
+
+export function isSameOrLater(version: Version, other: Version): boolean {
+  return version.clusterEpoch === other.clusterEpoch && version.revision >= other.revision;
+}
+
+/**
+ * Returns whether a state may replace what a client has from an earlier stream. `waitedMs` is the
+ * time since the client's request, or 0 if the state is not current.
+ *
+ * A client's endpoints are newer than those of a backup. As an SDK caller does, it keeps them until
+ * enough instances have registered again, and for one minute at most. After that minute a cluster
+ * with a leader is authoritative whatever its epoch, so that no client waits for ever.
+ */
+export function mayReplace(
+  state: Version & Pick<ServiceState, 'instances'>,
+  clientVersion: Version,
+  { isAssignment, waitedMs }: { readonly isAssignment: boolean; readonly waitedMs: number },
+): boolean {
+  if (waitedMs >= RESTORED_SESSION_MS) return true;
+  if (!isAtLeast(state, clientVersion, waitedMs >= CATCH_UP_MS)) return false;
+  if (!isAssignment || state.clusterEpoch === clientVersion.clusterEpoch) return true;
+  const { endpoints } = route(state.instances);
+  return endpoints.length > 0 && !endpoints.some(({ restored }) => restored);
 }
 
 /**

@@ -4,9 +4,14 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
+import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
 import type { CallerStatus } from '../../../../src/model/subscribers.js';
 import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
-import { CATCH_UP_MS, RESOURCE_NAMES_MAX } from '../../../../src/protocols/xds/limits.js';
+import {
+  CATCH_UP_MS,
+  RESOURCE_NAMES_MAX,
+  XDS_WATCHES_MAX,
+} from '../../../../src/protocols/xds/limits.js';
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
 import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
 import { ConnectionLimiter } from '../../../../src/server/connection-limiter.js';
@@ -32,6 +37,8 @@ class ScriptedBackend implements XdsBackend {
   readonly listeners = new Set<() => void>();
   readonly callers = new Set<() => CallerStatus>();
   readonly #states = new Map<string, ServiceState>();
+  hasLeader = true;
+  readonly isIsolated = () => !this.hasLeader;
 
   readonly authenticate: XdsBackend['authenticate'] = (_call, authorization, onAuthenticated) => {
     if (authorization !== 'Bearer pending') onAuthenticated({ identities: [] });
@@ -147,6 +154,78 @@ test('a lower revision is sent after the catch-up time, unless the state is stal
   await time.advance(2 * CATCH_UP_MS);
   expect((await client.nextAssignment()).ids).toEqual(['current']);
   await expectNoUpdate(client);
+});
+
+test('while one list is withheld, the client keeps its version and is listed as behind', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['old'], 4));
+  const client = open().request('assignment', ['web'], { versionInfo: 'c.1:5' });
+  // With a lower version, the client would accept the old list on its next stream.
+  expect(await client.request('assignment', ['web', 'db']).nextAssignment()).toMatchObject({
+    name: 'db',
+    versionInfo: 'c.1:5',
+  });
+  expect(backend.statuses[0]!.behindSinceMs).toBeDefined();
+});
+
+function toRestoredState(ids: readonly string[], restoredIds: readonly string[]): ServiceState {
+  const state = toState(ids, 2);
+  const instances = state.instances.map((each) =>
+    restoredIds.includes(each.id) ? { ...each, restored: true, suspect: true } : each,
+  );
+  return { ...state, instances, clusterEpoch: 'c.2.n' };
+}
+
+test.for<[string, string[]]>([
+  ['the instances of the backup', ['a', 'gone']],
+  ['no instances', []],
+])(
+  'after a restore with %s, a client keeps its list until instances register again',
+  async ([, ids]) => {
+    const { backend, open } = await setUp();
+    backend.set('web', toRestoredState(ids, ids));
+    const client = open().request('assignment', ['web'], { versionInfo: 'c.1:5' });
+    await expectNoUpdate(client);
+    expect((await open().request('assignment', ['web']).nextAssignment()).ids).toEqual(ids);
+    backend.set('web', toRestoredState(['a', 'gone'], ['gone']));
+    expect((await client.nextAssignment()).ids).toEqual(['a']);
+  },
+);
+
+test.for([
+  ['an empty list after a restore', 'c.1:5', []],
+  ['the list of an earlier generation that has a leader', 'c.3.m:1', ['a']],
+] as const)('%s is sent after one minute', async ([, versionInfo, ids]) => {
+  const { backend, time, open } = await setUp();
+  backend.set('web', toRestoredState(ids, []));
+  const client = open().request('assignment', ['web'], { versionInfo });
+  await expectNoUpdate(client);
+  await time.advance(RESTORED_SESSION_MS + CATCH_UP_MS);
+  expect((await client.nextAssignment()).ids).toEqual(ids);
+});
+
+test('a member without a leader sends a new client no empty list', async () => {
+  const { backend, time, open } = await setUp();
+  backend.hasLeader = false;
+  const client = open().request('assignment', ['web']);
+  await expectNoUpdate(client);
+  backend.hasLeader = true;
+  await time.advance(CATCH_UP_MS);
+  expect((await client.nextAssignment()).ids).toEqual([]);
+});
+
+test("the ports of one service count toward a client's share of the subscriptions", async () => {
+  const { open } = await setUp();
+  const ports = Array.from({ length: RESOURCE_NAMES_MAX }, (_, i) => `web~p${i}`);
+  const subscribeAll = async () => {
+    for (let count = 0; count <= XDS_WATCHES_MAX; count += ports.length)
+      // The version keeps the server from encoding the assignments.
+      await open()
+        .request('assignment', ports, { versionInfo: 'c.1:5' })
+        .request('cluster', ['web'])
+        .responses.next();
+  };
+  await expect(subscribeAll()).rejects.toMatchObject({ code: status.RESOURCE_EXHAUSTED });
 });
 
 test('rejected updates are recorded and not resent, and logged only once', async () => {
