@@ -4,6 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
 import type { CallerStatus } from '../../../../src/model/subscribers.js';
 import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
@@ -170,8 +171,9 @@ test('while one list is withheld, the client keeps its version and is listed as 
 
 function toRestoredState(ids: readonly string[], restoredIds: readonly string[]): ServiceState {
   const state = toState(ids, 2);
-  const instances = state.instances.map((each) =>
-    restoredIds.includes(each.id) ? { ...each, restored: true, suspect: true } : each,
+  const instances = state.instances.map(
+    (each): Instance =>
+      restoredIds.includes(each.id) ? { ...each, restored: true, suspect: true } : each,
   );
   return { ...state, instances, clusterEpoch: 'c.2.n' };
 }

@@ -104,6 +104,19 @@ describe('with enforced access rules', () => {
     expect((await client.nextAssignment()).ids).toEqual(['a']);
   });
 
+  test('a stream ends when its token expires, and no caller or error shows the token', async () => {
+    const { harness, access, watch } = await setUp();
+    const token = await access.createToken('brief', { roles: ['caller'], ttlMs: 600_000 });
+    const client = watch(inMetadata(token));
+    await client.nextAssignment();
+    const { callers } = harness.member.service.callers({ service: 'web', limit: 1 });
+    expect(callers).toMatchObject([{ protocol: 'xds' }]);
+    await harness.time.advance(601_000);
+    const failure = await client.responses.end();
+    expect(failure?.code).toBe(status.UNAUTHENTICATED);
+    expect(JSON.stringify([callers, failure?.details])).not.toContain(token.slice(-16));
+  });
+
   type Access = Client['admin']['access'];
   test.for<[string, (access: Access) => Promise<unknown>, status]>([
     [

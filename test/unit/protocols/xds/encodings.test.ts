@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
 import { getResource, getResponse } from '../../../../src/protocols/xds/encodings.js';
 import { instance } from '../../../support/instance.js';
