@@ -33,10 +33,29 @@ export async function bundleWebUi() {
   writeFileSync(join(UI_OUT_DIR, 'licenses.txt'), collectLicenses());
 }
 
+/**
+ * Turns an imported style sheet into code that applies it, so that a chunk and its styles arrive in
+ * one request. The Content Security Policy forbids `<style>`, but allows a constructed style sheet.
+ */
+const importCss = {
+  name: 'import-css',
+  load(id) {
+    if (!id.endsWith('.css')) return null;
+    const code = `
+      const sheet = new CSSStyleSheet();
+      sheet.replaceSync(${JSON.stringify(minifyCss(readFileSync(id, 'utf8')))});
+      document.adoptedStyleSheets.push(sheet);`;
+    return { code, moduleType: 'js', moduleSideEffects: true };
+  },
+};
+
 async function bundleScript() {
   const bundle = await rolldown({
     input: { page: join(UI_SOURCE_DIR, 'main.tsx') },
     platform: 'browser',
+    plugins: [importCss],
+    // Lets chunks import shared code from the entry script, so that the first view needs no other.
+    preserveEntrySignatures: false,
     resolve: { extensionAlias: { '.js': ['.tsx', '.ts', '.js'] } },
     tsconfig: join(UI_SOURCE_DIR, 'tsconfig.json'),
     transform: { target: 'es2022' },

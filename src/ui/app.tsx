@@ -3,20 +3,22 @@
  * current, and any errors that block actions.
  */
 import { useLayoutEffect } from 'preact/hooks';
-import { ClusterPage } from './cluster-page.js';
 import { ActiveConfirmDialog } from './confirm-dialog.js';
 import { ErrorBanners } from './error-banners.js';
 import { EventsPage } from './events-page.js';
-import { TreePage } from './node-browser-page.js';
+import { lazy } from './lazy.js';
 import { issueCount, OverviewPage } from './overview-page.js';
 import { currentRoute, type Page } from './router.js';
 import { SearchPage } from './search-page.js';
-import { ServicePage } from './service-detail-page.js';
 import { ServicesPage } from './service-list-page.js';
 import { SignIn } from './sign-in.js';
 import { ToastList } from './toasts.js';
 import { Tabs, TopBar } from './top-bar.js';
 import { canAct, frame, isLive, viewError } from './view-feed.js';
+
+const ClusterPage = lazy(async () => (await import('./cluster-page.js')).ClusterPage);
+const ServicePage = lazy(async () => (await import('./service-detail-page.js')).ServicePage);
+const TreePage = lazy(async () => (await import('./node-browser-page.js')).TreePage);
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',

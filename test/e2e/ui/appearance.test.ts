@@ -84,6 +84,15 @@ test("the UI's initial load takes three requests, under 40 kB compressed, and no
   expect(sizes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(INITIAL_LOAD_BYTES_MAX);
 });
 
+test('a page whose code fails to load shows an error, and a reload recovers it', async () => {
+  sampleOptions = { services: 12, isDegraded: false };
+  const { page } = await openTab(browser!, address);
+  await page.route('**/assets/cluster-page-*.js', (route) => route.abort(), { times: 1 });
+  await page.getByRole('link', { name: 'Cluster' }).first().click();
+  await page.getByRole('alert').getByRole('button', { name: 'Reload' }).click();
+  await page.getByRole('heading', { name: 'Cluster', level: 1 }).waitFor();
+});
+
 test('the service list loads 200 of 5,000 services and finds one by a partial name', async () => {
   sampleOptions = { services: 5_000, isDegraded: true };
   const { page, requests } = await openTab(browser!, `${address}#services`);
