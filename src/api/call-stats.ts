@@ -8,6 +8,8 @@ import { CallTimes, NO_CALLS } from '../lib/latency-histogram.js';
 import {
   type CallStatsResponse,
   type CallStatsRow,
+  type CallTrend,
+  listBusiestTrends,
   type SplitReport,
   sumCallResults,
   summarizeCallTimes,
@@ -25,7 +27,7 @@ const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;
 const FAN_OUT_MS_MAX = 1_500;
 
 export async function getCallStats(
-  { service: name, minutes: requestedMinutes, localOnly }: wire.CallsRequest,
+  { service: name, minutes: requestedMinutes, localOnly, trendsUntil }: wire.CallsRequest,
   { service }: { readonly service: Service },
   { principal, timeoutMs }: RequestContext,
 ): Promise<Outgoing<wire.CallsResponse> | RollcallError> {
@@ -33,26 +35,35 @@ export async function getCallStats(
   if (validationError !== undefined) return invalidArgument(`service: ${validationError}`);
   const minutes = requestedMinutes || MINUTES_DEFAULT;
   if (minutes > CALLS_MINUTES) return invalidArgument(`minutes must be at most ${CALLS_MINUTES}`);
-  const page = service.calls({ service: name, minutes }, principal);
-  if (localOnly) return toCallsResponse(page, []);
+  if (trendsUntil > 0 && name !== '')
+    return invalidArgument('trends cover all services: omit either service or trendsUntil');
+  const page = service.calls({ service: name, minutes, trendsUntil }, principal);
+  const since = page.incompleteUntil;
+  const incompleteSelf = since > 0 ? [{ member: service.status().self.name, since }] : [];
+  if (localOnly) return { ...toCallsResponse(page, []), incompleteMembers: incompleteSelf };
   const fanOutRequest = {
     name: 'Calls',
-    request: { service: name, minutes, localOnly: true },
+    request: { service: name, minutes, trendsUntil, localOnly: true },
   } as const;
   const fanOutTimeoutMs = Math.min(FAN_OUT_MS_MAX, timeoutMs / 2 || FAN_OUT_MS_MAX);
   const { responses, unreachableMembers } = await fanOutToMembers(service, fanOutRequest, {
     principal,
     timeoutMs: fanOutTimeoutMs,
   });
-  return toCallsResponse(
-    mergeCallPages([page, ...responses.map(fromCallsResponse)]),
-    unreachableMembers,
-  );
+  const sum = mergeCallPages([page, ...responses.map(fromCallsResponse)]);
+  return {
+    ...toCallsResponse(sum, unreachableMembers),
+    incompleteMembers: [
+      ...incompleteSelf,
+      ...responses.flatMap(({ incompleteMembers }) => incompleteMembers),
+    ],
+  };
 }
 
 function fromCallsResponse(response: wire.CallsResponse): CallStatsResponse {
-  const { services, instances, minutes, split, deniedReports } = response;
+  const { services, instances, minutes, trends, split, deniedReports } = response;
   return {
+    trends,
     split,
     deniedReports,
     reports: response.reports.map(fromSplitCallsMessage),
@@ -79,8 +90,22 @@ export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsRe
     services: mergeBusiestRows(pages.flatMap(({ services }) => services)),
     instances: mergeBusiestRows(pages.flatMap(({ instances }) => instances)),
     minutes: mergeRows(pages.flatMap(({ minutes }) => minutes)).sort((a, b) => a.time - b.time),
+    trends: mergeTrends(pages.flatMap(({ trends }) => trends)),
     ...mergeSplitReports(pages),
   };
+}
+
+function mergeTrends(trends: readonly CallTrend[]): CallTrend[] {
+  const sums = new Map<string, CallTrend>();
+  for (const { name, requests, failures } of trends) {
+    const sum = sums.get(name);
+    sums.set(name, {
+      name,
+      requests: requests.map((count, i) => count + (sum?.requests[i] ?? 0)),
+      failures: failures.map((count, i) => count + (sum?.failures[i] ?? 0)),
+    });
+  }
+  return listBusiestTrends(sums.values());
 }
 
 /**
@@ -124,13 +149,14 @@ function mergeRows(rows: readonly CallStatsRow[]): MergedRow[] {
 }
 
 function toCallsResponse(
-  { services, instances, minutes, split, reports, deniedReports }: CallStatsResponse,
+  { services, instances, minutes, trends, split, reports, deniedReports }: CallStatsResponse,
   unreachableMembers: readonly string[],
 ): Outgoing<wire.CallsResponse> {
   return {
     services: services.map(toCallsRow),
     instances: instances.map(toCallsRow),
     minutes: minutes.map(toCallsRow),
+    trends,
     unreachableMembers,
     split,
     deniedReports,

@@ -63,6 +63,11 @@ export interface CallsRequest {
    * queries the other members.
    */
   readonly localOnly: boolean;
+  /**
+   * If set, the response has `trends` instead of rows. They cover the `minutes` complete minutes
+   * before this time, in Unix milliseconds. `service` must be empty.
+   */
+  readonly trendsUntil: number;
 }
 
 export interface CallsRow {
@@ -113,6 +118,23 @@ export interface SplitCalls {
   readonly newVersion: CallTimes | undefined;
 }
 
+/** The calls to one service in each minute, oldest first. They include untimed calls. */
+export interface CallsTrend {
+  readonly name: string;
+  readonly requests: readonly number[];
+  readonly failures: readonly number[];
+}
+
+/**
+ * A member whose statistics do not cover the requested window, because it started within it or has
+ * reached its memory limit.
+ */
+export interface IncompleteCalls {
+  readonly member: string;
+  /** Time since which its statistics are complete, in Unix milliseconds. */
+  readonly since: number;
+}
+
 export interface CallsResponse {
   /** Per-service rows, sorted by descending call count. At most 1000. */
   readonly services: readonly CallsRow[];
@@ -136,4 +158,7 @@ export interface CallsResponse {
    * permission.
    */
   readonly deniedReports: number;
+  /** Set if `trends_until` is. Sorted by descending call count. At most 1000. */
+  readonly trends: readonly CallsTrend[];
+  readonly incompleteMembers: readonly IncompleteCalls[];
 }

@@ -35,6 +35,7 @@ export interface Messages {
   CallsRequest: calls.CallsRequest;
   CallsResponse: calls.CallsResponse;
   CallsRow: calls.CallsRow;
+  CallsTrend: calls.CallsTrend;
   ChangeMemberRequest: cluster.ChangeMemberRequest;
   ChangeMemberResponse: cluster.ChangeMemberResponse;
   CheckReport: catalog.CheckReport;
@@ -83,6 +84,7 @@ export interface Messages {
   HealthCheck: tree.HealthCheck;
   HistoryRequest: tree.HistoryRequest;
   HistoryResponse: tree.HistoryResponse;
+  IncompleteCalls: calls.IncompleteCalls;
   Instance: catalog.Instance;
   InstanceCalls: calls.InstanceCalls;
   InstanceChange: catalog.InstanceChange;

@@ -3,6 +3,7 @@
  * a member returns to queries.
  */
 import { CallTimes, type CallTimesRow } from '../lib/latency-histogram.js';
+import { CALLS_ROWS_MAX } from './limits.js';
 
 export interface ServiceReport {
   readonly service: string;
@@ -75,6 +76,27 @@ export interface CallStatsQuery {
   readonly service: string;
   /** Length of the query window in minutes, including the current minute. */
   readonly minutes: number;
+  /**
+   * If set, the response has only trends, for the complete minutes before this time in Unix
+   * milliseconds.
+   */
+  readonly trendsUntil?: number;
+}
+
+/** The calls to one service in each minute, oldest first. */
+export interface CallTrend {
+  readonly name: string;
+  readonly requests: readonly number[];
+  readonly failures: readonly number[];
+}
+
+/** Returns the trends with the most requests, busiest first. */
+export function listBusiestTrends(trends: Iterable<CallTrend>): CallTrend[] {
+  return [...trends]
+    .map((trend) => ({ trend, total: trend.requests.reduce((sum, count) => sum + count, 0) }))
+    .sort((a, b) => b.total - a.total)
+    .slice(0, CALLS_ROWS_MAX)
+    .map(({ trend }) => trend);
 }
 
 export interface CallStatsRow {
@@ -95,6 +117,7 @@ export interface CallStatsResponse {
   readonly instances: readonly CallStatsRow[];
   /** Per-minute statistics, oldest first. */
   readonly minutes: readonly CallStatsRow[];
+  readonly trends: readonly CallTrend[];
   /**
    * The seed and weight of the queried service's current traffic split, to which `reports` belong.
    * Empty if the service has no split.
@@ -106,4 +129,13 @@ export interface CallStatsResponse {
    * `report` permission.
    */
   readonly deniedReports: number;
+}
+
+/** The call statistics of one member. */
+export interface MemberCallStats extends CallStatsResponse {
+  /**
+   * The time since which the member's statistics are complete, in Unix milliseconds. It is 0 if
+   * they cover the whole query window.
+   */
+  readonly incompleteUntil: number;
 }

@@ -7,7 +7,7 @@
  */
 
 import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../model/access.js';
-import type { CallStatsQuery, CallStatsResponse, ServiceReport } from '../model/call-stats.js';
+import type { CallStatsQuery, MemberCallStats, ServiceReport } from '../model/call-stats.js';
 import type { ClusterEpoch } from '../model/cluster-epoch.js';
 import type { RecentEvents } from '../model/cluster-events.js';
 import type { CommandKind } from '../model/command.js';
@@ -19,6 +19,7 @@ import type { Revision, SessionId } from '../model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
 import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
+import type { ServiceHistory } from '../model/service-history.js';
 import type { CallerProtocol, CallerStatus, CallersPage } from '../model/subscribers.js';
 import type { TreeStats } from '../state/state-queries.js';
 import type { ConnectionLimiter } from './connection-limiter.js';
@@ -64,7 +65,15 @@ export interface Service {
   calls(
     request: CallStatsQuery,
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
-  ): CallStatsResponse;
+  ): MemberCallStats;
+  /**
+   * Returns how a service in the principal's namespace changed in the last hour. It does not check
+   * that the principal may read the service.
+   */
+  serviceHistory(
+    service: string,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): ServiceHistory;
   /**
    * Returns true if routing leaves the service's registered instances unchanged, and the service
    * has had no traffic split since revision `since`. Safe to call from within a `Sink` callback.

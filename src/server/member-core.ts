@@ -585,6 +585,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   };
   const eventConsumers = { watches, counts, routing, recent, leading, onLeaderCommandApplied };
   const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer };
+  recent.services.reset(options.appliedAt.time);
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {
     ...baseParts,

@@ -265,6 +265,8 @@ export class Member implements Service, TransportHandler {
     return this.core.parts.readers;
   }
 
+  serviceHistory: Service['serviceHistory'] = (service, principal) =>
+    this.core.parts.recent.services.read(qualifyName(resolveNamespaceRoot(principal), service));
   timeline: Service['timeline'] = (...args) => this.core.parts.recent.timeline(...args);
 
   changeMembers: Service['changeMembers'] = (request, timeoutMs, respond) => {

@@ -181,6 +181,8 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     trackCaller: ({ identities }, getStatus) =>
       service.trackCaller({ identities, namespace }, getStatus),
     calls: (request, { identities }) => service.calls(request, { identities, namespace }),
+    serviceHistory: (name, { identities }) =>
+      service.serviceHistory(name, { identities, namespace }),
     timeline: (...args) => service.timeline(...args),
     changeMembers: (request, timeoutMs, respond) =>
       service.changeMembers(request, timeoutMs, respond),

@@ -23,6 +23,9 @@ import {
   type CallStatsQuery,
   type CallStatsResponse,
   type CallStatsRow,
+  type CallTrend,
+  listBusiestTrends,
+  type MemberCallStats,
   type ServiceReport,
   sumCallResults,
 } from '../../model/call-stats.js';
@@ -77,6 +80,7 @@ const EMPTY_PAGE: CallStatsResponse = {
   services: [],
   instances: [],
   minutes: [],
+  trends: [],
   split: '',
   reports: [],
   deniedReports: 0,
@@ -110,6 +114,8 @@ export class CallStatsStore {
    */
   readonly #totals = new Map<string, CallTimes>();
   readonly #splitStats: SplitCallStats;
+  /** The time since which no statistics were lost, in Unix milliseconds. */
+  #completeSince: number;
   /** Number of reports received, and number of those that were rejected in whole or in part. */
   readonly reportCounts = { received: 0, refused: 0 };
 
@@ -117,6 +123,7 @@ export class CallStatsStore {
     this.#deps = deps;
     const { clock, state } = deps;
     this.#splitStats = new SplitCallStats(state);
+    this.#completeSince = clock.wallMs();
     this.#offsetMs = (clock.wallMs() % MINUTE_MS) - (clock.nowMs() % MINUTE_MS);
   }
 
@@ -147,7 +154,18 @@ export class CallStatsStore {
   }
 
   read(
-    { service, minutes: minuteCount }: CallStatsQuery,
+    query: CallStatsQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): MemberCallStats {
+    const end = query.trendsUntil || this.#deps.clock.wallMs() + MINUTE_MS;
+    const start = end - (end % MINUTE_MS) - query.minutes * MINUTE_MS;
+    const incompleteUntil = this.#completeSince > start ? this.#completeSince : 0;
+    return { ...this.#readPage(query, start, principal), incompleteUntil };
+  }
+
+  #readPage(
+    { service, minutes: minuteCount, trendsUntil }: CallStatsQuery,
+    start: number,
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): CallStatsResponse {
     const { authorizer, clock } = this.#deps;
@@ -159,6 +177,8 @@ export class CallStatsStore {
         extractNamespaceRoot(qualifiedName) === root &&
         authorizer.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) ===
           undefined;
+      if (trendsUntil)
+        return { ...EMPTY_PAGE, trends: this.#listTrends(start, minuteCount, isVisible) };
       return { ...EMPTY_PAGE, services: listBusiest(aggregateByService(minutes), isVisible) };
     }
     const qualifiedName = qualifyName(root, service);
@@ -181,6 +201,7 @@ export class CallStatsStore {
     }
     return {
       ...split,
+      trends: [],
       services: [toStatsRow(service, sum)],
       instances: listBusiest(instances, () => true),
       minutes: serviceMinutes.map(({ number, times, callers }) => {
@@ -188,6 +209,25 @@ export class CallStatsStore {
         return { name: '', time, callers, times: times.row };
       }),
     };
+  }
+
+  #listTrends(start: number, length: number, isVisible: (name: string) => boolean): CallTrend[] {
+    const trends = new Map<string, { requests: number[]; failures: number[] }>();
+    const zeros = () => new Array<number>(length).fill(0);
+    for (const { number, services } of this.#minutes) {
+      const index = (this.#minuteStartTime(number) - start) / MINUTE_MS;
+      if (index < 0 || index >= length) continue;
+      for (const [name, { times }] of services) {
+        const trend = trends.get(name) ?? { requests: zeros(), failures: zeros() };
+        trend.requests[index] = times.allCalls;
+        trend.failures[index] = times.allFailures;
+        trends.set(name, trend);
+      }
+    }
+    const visibleTrends = [...trends].filter(([name]) => isVisible(name));
+    return listBusiestTrends(
+      visibleTrends.map(([name, trend]) => ({ name: toClientName(name), ...trend })),
+    );
   }
 
   /**
@@ -317,8 +357,11 @@ export class CallStatsStore {
       if (bytes <= CALLS_BYTES_MAX) return;
       bytes -= minute.dropInstances();
     }
-    while (bytes > CALLS_BYTES_MAX && this.#minutes.length > 1)
-      bytes -= this.#minutes.shift()!.bytes;
+    while (bytes > CALLS_BYTES_MAX && this.#minutes.length > 1) {
+      const oldest = this.#minutes.shift()!;
+      bytes -= oldest.bytes;
+      this.#completeSince = this.#minuteStartTime(oldest.number + 1);
+    }
   }
 }
 

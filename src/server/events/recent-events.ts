@@ -33,9 +33,11 @@ import {
   TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../limits.js';
 import { HealthEvents } from './health-events.js';
+import { ServiceHistories } from './service-history.js';
 
 export class RecentEvents {
   readonly departures = new DepartureCounts();
+  readonly services: ServiceHistories;
   readonly #state: State;
   readonly #since: number;
   readonly #bulkChanges = new Fifo<BulkChange>();
@@ -58,11 +60,14 @@ export class RecentEvents {
   constructor(state: State, now: number) {
     this.#state = state;
     this.#since = now;
+    this.services = new ServiceHistories(state);
     this.backfillDepartures();
   }
 
-  onApplied({ applied: appliedEntry, events, departures }: ApplyResult, time: number): void {
+  onApplied(result: ApplyResult, time: number): void {
+    const { applied: appliedEntry, events, departures } = result;
     if (appliedEntry === undefined) return;
+    this.services.onApplied(result, time);
     this.#seenRevision = appliedEntry.revision;
     for (const event of events) {
       this.#healthEvents.onEvent(event, time);

@@ -131,6 +131,7 @@ export class Applier {
     this.#deps.counts.clear();
     this.#deps.routing.clear();
     this.#deps.recent.backfillDepartures();
+    this.#deps.recent.services.reset(appliedAt.time);
   }
 
   /**

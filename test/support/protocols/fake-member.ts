@@ -58,7 +58,10 @@ export function createFakeMemberContext(
       split: '',
       reports: [],
       deniedReports: 0,
+      trends: [],
+      incompleteUntil: 0,
     }),
+    serviceHistory: () => ({ since: 0, instances: 0, minutes: [] }),
     timeline: () => ({ since: 0, events: [] }),
     changeMembers: () => {},
     backup: () => {

@@ -158,7 +158,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'server/disk', imports: ['model', 'storage', 'server/limits.ts'], packages: ['node:'] },
   { folder: 'server/watches', imports: SUBSYSTEM_IMPORTS },
   { folder: 'server/clients', imports: [...SUBSYSTEM_IMPORTS, 'server/watches', 'catalog'] },
-  { folder: 'server/events', imports: SUBSYSTEM_IMPORTS },
+  { folder: 'server/events', imports: [...SUBSYSTEM_IMPORTS, 'catalog'] },
   {
     folder: 'server/diagnostics',
     imports: [
@@ -295,7 +295,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'ui',
     imports: ['model', 'format'],
-    packages: ['preact', '@preact/signals', 'diff'],
+    packages: ['preact', '@preact/signals', 'diff', 'uplot'],
   },
   { folder: 'client', imports: CLIENT_IMPORTS, packages: [...GRPC_PACKAGES, 'node:'] },
   { folder: 'client/balancers', imports: ['model'], types: ['client/api'], isPure: true },

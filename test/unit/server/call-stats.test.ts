@@ -243,3 +243,22 @@ test('one caller cannot exhaust the call stats memory limit, and other callers a
   expect(fixture.rows('api').instances).toEqual(['x 3/0 of 0']);
   expect(fixture.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
 });
+
+test('trends have one count for each complete minute, and only for services that the client may read', () => {
+  const fixture = new Fixture('web/a', 'api/x');
+  const send = fixture.caller();
+  send(report('web/a', 1, 2), report('api/x', 1));
+  fixture.nowMs += 120_000;
+  send(report('web/a', 1));
+  fixture.nowMs += 60_000;
+  send(report('web/a', 1, 2, 3));
+  fixture.deniedPaths.add('ip:2 /services/api');
+  const trendsUntil = 1_700_000_000_000 + fixture.nowMs;
+  const read = (minutes: number) =>
+    fixture.calls.read({ service: '', minutes, trendsUntil }, { identities: ['ip:2'] });
+  expect(read(4)).toMatchObject({
+    trends: [{ name: 'web', requests: [0, 2, 0, 1] }],
+    incompleteUntil: 1_700_000_005_000,
+  });
+  expect(read(2)).toMatchObject({ trends: [{ requests: [0, 1] }], incompleteUntil: 0 });
+});

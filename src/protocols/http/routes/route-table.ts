@@ -235,7 +235,7 @@ const ACTIVITY_ROUTES: readonly Route[] = [
     'call statistics for the last 15 minutes, or ?minutes=N; ?service=NAME',
     {
       rpc: 'Calls',
-      query: ['service', 'minutes', 'localOnly'],
+      query: ['service', 'minutes', 'localOnly', 'trendsUntil'],
       memberOperation: MEMBER_OPERATIONS.Calls,
     },
   ),

@@ -1,0 +1,165 @@
+/**
+ * Bounded in-memory record of how each service changed in the last hour: its instance count,
+ * registrations, departures and rollout steps. It stores differences only, so an unchanged service
+ * costs nothing, and earlier counts follow from the current one.
+ */
+import { parseRollout } from '../../catalog/rollout.js';
+import { decodeSpec, isInstancePath, isServicesRoot, servicePath } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import { type BulkChangeKind, CHANGE_KIND_BY_REASON } from '../../model/cluster-events.js';
+import type { TreeEvent } from '../../model/event.js';
+import type { Revision } from '../../model/id-types.js';
+import { CALLS_MINUTES } from '../../model/limits.js';
+import { parentPath } from '../../model/path.js';
+import type { InstanceChanges, RolloutStep, ServiceHistory } from '../../model/service-history.js';
+import { DEPARTURE_REASONS } from '../../state/departed-instances.js';
+import type { ApplyResult, State } from '../../state/state-machine.js';
+import {
+  COMMON_ATTRIBUTE_CHARACTERS_MAX,
+  COMMON_ATTRIBUTE_DATA_BYTES_MAX,
+  SERVICE_HISTORY_ROWS_MAX,
+  SERVICE_HISTORY_SAMPLES_MAX,
+} from '../limits.js';
+
+const MINUTE_MS = 60_000;
+
+type VersionList = 'versions' | 'earlierVersions';
+
+interface Row {
+  netChange: number;
+  lowestChange: number;
+  readonly revision: Revision;
+  /** The number of instances whose version tag was read, for each list of versions. */
+  readonly sampleCounts: Record<VersionList, number>;
+  readonly earlierVersions: string[];
+  readonly changes: { [Kind in BulkChangeKind]?: InstanceChanges };
+  readonly versions: string[];
+  readonly rolloutSteps: RolloutStep[];
+}
+
+interface MinuteBucket {
+  readonly time: number;
+  /** The rows by service path. */
+  readonly rows: Map<string, Row>;
+}
+
+export class ServiceHistories {
+  readonly #state: State;
+  /** Oldest first. */
+  #minutes: MinuteBucket[] = [];
+  #rowCount = 0;
+  #since = 0;
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  /** Starts the record again from a checkpoint whose last entry has the timestamp `time`. */
+  reset(time: number): void {
+    this.#minutes = [];
+    this.#rowCount = 0;
+    this.#since = time;
+  }
+
+  onApplied({ events, departures }: ApplyResult, time: number): void {
+    for (const event of events) {
+      if (event.type !== 'changed' && isInstancePath(event.path)) this.#recordCount(event, time);
+      else if (isServicesRoot(parentPath(event.path))) this.#recordRollout(event, time);
+    }
+    if (departures === undefined) return;
+    for (const { node, departureCause, data } of departures) {
+      const kind = CHANGE_KIND_BY_REASON[DEPARTURE_REASONS[departureCause.cause]];
+      const row = this.#getRow(parentPath(node.path)!, time);
+      addChange(row, kind, time);
+      sampleVersion(row, 'earlierVersions', data);
+      if (kind === 'replaced')
+        sampleVersion(row, 'versions', this.#state.tree.get(node.path)?.data);
+    }
+  }
+
+  /** Returns the history of a service, given its namespace-qualified name. */
+  read(service: string): ServiceHistory {
+    const path = servicePath(service);
+    const minutes = this.#minutes.flatMap(({ time, rows }) => {
+      const row = rows.get(path);
+      return row === undefined ? [] : [{ time, ...row }];
+    });
+    return { since: this.#since, instances: this.#state.tree.stat(path)?.childCount ?? 0, minutes };
+  }
+
+  #recordCount({ type, path, data }: TreeEvent, time: number): void {
+    if (type !== 'created' && type !== 'deleted') return;
+    const row = this.#getRow(parentPath(path)!, time);
+    row.netChange += type === 'created' ? 1 : -1;
+    row.lowestChange = Math.min(row.lowestChange, row.netChange);
+    if (type === 'deleted') return;
+    addChange(row, 'joined', time);
+    sampleVersion(row, 'versions', data);
+  }
+
+  #recordRollout({ type, path, data, revision }: TreeEvent, time: number): void {
+    const settings = type === 'deleted' ? undefined : decodeSettings(data);
+    const rollout = settings && parseRollout(settings);
+    if (rollout === undefined) return;
+    // Writes of other settings repeat the step, and so may the rollout itself.
+    const previous = this.#minutes.flatMap(({ rows }) => rows.get(path)?.rolloutSteps ?? []).at(-1);
+    const { split, state, steps, reason } = rollout;
+    const isRepeat =
+      previous === undefined
+        ? rollout.since < time - MINUTE_MS
+        : previous.state === state &&
+          previous.split.seed === split.seed &&
+          previous.split.weight === split.weight;
+    if (isRepeat) return;
+    const { rolloutSteps } = this.#getRow(path, time);
+    rolloutSteps.push({ time, revision, split, state, steps, reason });
+    if (rolloutSteps.length > SERVICE_HISTORY_SAMPLES_MAX) rolloutSteps.shift();
+  }
+
+  #getRow(path: string, time: number): Row {
+    const minuteStart = time - (time % MINUTE_MS);
+    let bucket = this.#minutes.at(-1);
+    if (bucket === undefined || bucket.time < minuteStart) {
+      bucket = { time: minuteStart, rows: new Map() };
+      this.#minutes.push(bucket);
+    }
+    const existingRow = bucket.rows.get(path);
+    if (existingRow !== undefined) return existingRow;
+    const row: Row = {
+      netChange: 0,
+      lowestChange: 0,
+      revision: this.#state.tree.revision,
+      sampleCounts: { versions: 0, earlierVersions: 0 },
+      earlierVersions: [],
+      changes: {},
+      versions: [],
+      rolloutSteps: [],
+    };
+    bucket.rows.set(path, row);
+    this.#rowCount++;
+    this.#evict(minuteStart - CALLS_MINUTES * MINUTE_MS);
+    return row;
+  }
+
+  /** Drops the minutes up to `expiredTime`, and then the oldest until the rows fit their limit. */
+  #evict(expiredTime: number): void {
+    for (let oldest = this.#minutes[0]; oldest !== undefined; oldest = this.#minutes[0]) {
+      if (oldest.time > expiredTime && this.#rowCount <= SERVICE_HISTORY_ROWS_MAX) return;
+      this.#minutes.shift();
+      this.#rowCount -= oldest.rows.size;
+      this.#since = Math.max(this.#since, oldest.time + MINUTE_MS);
+    }
+  }
+}
+
+function addChange({ changes }: Row, kind: BulkChangeKind, time: number): void {
+  changes[kind] = { time: changes[kind]?.time ?? time, count: (changes[kind]?.count ?? 0) + 1 };
+}
+
+function sampleVersion(row: Row, list: VersionList, data: Uint8Array | undefined): void {
+  if (data === undefined || data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
+  if (row.sampleCounts[list]++ >= SERVICE_HISTORY_SAMPLES_MAX) return;
+  const version = decodeSpec('', '', data)?.tags.version;
+  if (!version || version.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
+  if (!row.versions.includes(version) && !row[list].includes(version)) row[list].push(version);
+}
