@@ -17,7 +17,7 @@ const ASSETS = join(UI_OUT_DIR, 'assets');
  * Third-party packages bundled into the web UI. Their licenses require that the license text ships
  * with their code.
  */
-const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff'];
+const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff', 'uplot'];
 
 export async function bundleWebUi() {
   rmSync(UI_OUT_DIR, { recursive: true, force: true });
@@ -64,6 +64,8 @@ async function bundleScript() {
     dir: ASSETS,
     entryFileNames: '[name]-[hash].js',
     chunkFileNames: '[name]-[hash].js',
+    // Keep all code of the first view in one script, including what it shares with other chunks.
+    codeSplitting: { groups: [{ name: 'page', tags: ['$initial'] }] },
     minify: true,
   });
   await bundle.close();

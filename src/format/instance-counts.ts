@@ -30,7 +30,12 @@ export function describeStates(summary: StateCounts): string {
  * Describes the state of a rollout, for both the CLI and the web UI. The caller adds the `since`
  * time.
  */
-export function describeRollout({ split, state, steps, reason }: Rollout): string {
+export function describeRollout({
+  split,
+  state,
+  steps,
+  reason,
+}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason'>): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
   if (state === 'returned') return `${name} was rolled back: ${reason}`;

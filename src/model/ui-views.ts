@@ -4,6 +4,7 @@
  * Times are Unix milliseconds and latencies are milliseconds.
  */
 
+import type { CallTrend } from './call-stats.js';
 import type { Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
 import type { CallerProtocol } from './subscribers.js';
@@ -148,6 +149,8 @@ export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
   /** When the instance counts last changed, or 0 if the service never had an instance. */
   readonly since: number;
   readonly calls?: CallStatsSummary;
+  /** The calls in each of the last 30 complete minutes. Only the service list has it. */
+  readonly trend?: Omit<CallTrend, 'name'>;
   /** The reason for the service's health status, as text. Empty if there is nothing to report. */
   readonly reasonText: string;
 }
@@ -165,6 +168,38 @@ export interface ServicesView extends WithViewMetadata {
   readonly all: number;
   /** Similar service names to suggest when nothing matches. */
   readonly closest: readonly string[];
+  /** Set if the trends are incomplete. */
+  readonly gap?: StatsGap;
+}
+
+/** The period for which some members have no call statistics, usually because they restarted. */
+export interface StatsGap {
+  readonly members: readonly string[];
+  readonly until: number;
+}
+
+/** The values of one minute. A value is absent if it is unknown. */
+export interface GraphPoint {
+  /** The start of the minute. */
+  readonly time: number;
+  readonly perSecond?: number;
+  readonly failedShare?: number;
+  readonly medianMs?: number;
+  readonly p99Ms?: number;
+  /** The number of registered instances at the end of the minute. */
+  readonly instances?: number;
+  readonly fewestInstances?: number;
+}
+
+export interface ServiceGraphs {
+  /** One point for each minute of the last hour, oldest first. The last is the current minute. */
+  readonly points: readonly GraphPoint[];
+  /**
+   * Up to 200 events of the service, newest first. Besides the kinds of the event list, there are
+   * deploy, rollout and failing.
+   */
+  readonly markers: readonly EventRow[];
+  readonly gap?: StatsGap;
 }
 
 export interface InstanceRow
@@ -205,6 +240,8 @@ export interface DepartedInstanceRow {
 /** The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone` and `from`. */
 export interface ServiceView extends WithViewMetadata {
   readonly service: ServiceRow;
+  /** Present if the query has `graphs=true`. */
+  readonly graphs?: ServiceGraphs;
   /** Up to 200 instances. Unhealthy instances come first, and the rest are sorted by id. */
   readonly instances: readonly InstanceRow[];
   readonly matching: number;

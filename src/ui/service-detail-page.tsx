@@ -7,6 +7,7 @@ import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy-button.js';
 import { CallStatsPanel, formatHealth, getHealthLevel } from './health-display.js';
 import { InstanceTable, NoInstancesNotice, selectedIds } from './instance-table.js';
+import { lazy } from './lazy.js';
 import { Filter, QuerySelect } from './list-filter.js';
 import { formatCount, formatInteger } from './number-format.js';
 import { Loading } from './overview-page.js';
@@ -15,14 +16,18 @@ import { Icon } from './status-icons.js';
 import { Age, Moment, Since } from './time-display.js';
 import { type Listing, useView } from './view-feed.js';
 
+const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
+
 export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
-  const { view, isPrevious } = useView('service', { name, find, state, tag, zone, from }, name);
+  const query = { name, find, state, tag, zone, from, graphs: tab === 'graphs' ? 'true' : '' };
+  const { view, isPrevious } = useView('service', query, name);
   if (view === undefined) return <Loading />;
   const { service, departures, callers } = view;
   const level = getHealthLevel(service);
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${formatInteger(service.instances)}`],
+    ['graphs', 'Graphs'],
     ['departures', `Departures ${formatInteger(departures.length)}`],
     ...(callers === undefined
       ? []
@@ -72,6 +77,8 @@ export function ServicePage({ name }: { readonly name: string }) {
       </nav>
       {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} />}
+      {tab === 'graphs' &&
+        (view.graphs ? <GraphsTab name={name} graphs={view.graphs} /> : <Loading />)}
       {tab === 'departures' && <DeparturesTab view={view} />}
       {tab === 'callers' && callers && <CallersTab view={view} />}
       {tab === 'settings' && <SettingsTab view={view} />}

@@ -11,7 +11,9 @@ import { Filter, QuerySelect } from './list-filter.js';
 import { formatInteger, formatPercent, formatRate } from './number-format.js';
 import { Loading } from './overview-page.js';
 import { buildHref, currentRoute, updateQuery } from './router.js';
+import { Sparkline } from './sparkline.js';
 import { type StableRow, useStableList } from './stable-list.js';
+import { StatsGapNotice } from './stats-gap-notice.js';
 import { Icon } from './status-icons.js';
 import { Age } from './time-display.js';
 import { type Listing, useView } from './view-feed.js';
@@ -102,7 +104,7 @@ function ServiceTable({
   const { rows, updateNotice } = useStableList(tableRef, view.rows, ({ name }) => name, subject);
   const pageOffset = Number(currentRoute.value.query.from ?? 0);
   const pageEnd = pageOffset + view.rows.length;
-  const hasCalls = view.rows.some(({ calls }) => calls !== undefined);
+  const hasCalls = view.rows.some(({ calls, trend }) => (calls ?? trend) !== undefined);
   return (
     <>
       {updateNotice}
@@ -114,6 +116,7 @@ function ServiceTable({
             <th class="wide">Since</th>
             {hasCalls && (
               <>
+                <th class="wide">Last 30 min</th>
                 <th class="number wide">Calls/s</th>
                 <th class="number wide">Failed</th>
                 <th class="number wide">Median</th>
@@ -129,6 +132,7 @@ function ServiceTable({
           ))}
         </tbody>
       </table>
+      {hasCalls && view.gap && <StatsGapNotice gap={view.gap} />}
       {(pageOffset > 0 || pageEnd < view.matching) && (
         <p class="pages">
           {pageOffset > 0 && (
@@ -177,6 +181,17 @@ function ServiceTableRow({
       <td class="wide faint">{since > 0 && <Age of={since} key={since} />}</td>
       {hasCalls && (
         <>
+          <td class="wide">
+            {row.trend && (
+              <a
+                class="trend"
+                href={buildHref('services', [name], { tab: 'graphs' })}
+                title={`Graphs of ${name}`}
+              >
+                <Sparkline {...row.trend} />
+              </a>
+            )}
+          </td>
           <td class="number wide">{calls && formatRate(calls.perSecond)}</td>
           <td
             class={`number wide ${calls && calls.failedShare >= ERROR_RATE_THRESHOLD ? 'bad' : ''}`}

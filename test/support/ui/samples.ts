@@ -14,6 +14,7 @@ import type {
   Views,
 } from '../../../src/model/ui-views.js';
 import { makeServiceHealth } from '../summary.js';
+import { makeGraphs, makeTrend } from './sample-graphs.js';
 
 export interface Scene {
   readonly services: number;
@@ -102,6 +103,7 @@ export function makeServiceRows(scene: Scene): ServiceRow[] {
       reasonText: describeHealthReason(row),
       since: scene.time - (isBelowExpected ? 7 * MINUTE : (i + 1) * 3 * DAY),
       calls: makeCallStats(612 / (i + 1), isBelowExpected ? 37 : 0),
+      trend: makeTrend(i, isBelowExpected),
     };
   });
 }
@@ -248,6 +250,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
     service: {
       frame: viewMetadata,
       service: rows.find((row) => row.name === name) ?? rows[0]!,
+      graphs: makeGraphs(scene),
       instances: makeInstanceRows(scene),
       matching: scene.isDegraded ? 9 : 12,
       departures: scene.isDegraded

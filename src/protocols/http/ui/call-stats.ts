@@ -6,11 +6,11 @@
 import { areCallsFailing } from '../../../catalog/service-health.js';
 import { isSlow, type LatencyStats, SLOW_MS } from '../../../format/alert-thresholds.js';
 import { describeLatency } from '../../../format/units.js';
-import type { CallsRow } from '../../../gen/index.js';
+import type { CallsResponse, CallsRow } from '../../../gen/index.js';
 import { CallTimes } from '../../../lib/latency-histogram.js';
-import { type CallCounts, summarizeCallTimes } from '../../../model/call-stats.js';
+import { type CallCounts, type CallTrend, summarizeCallTimes } from '../../../model/call-stats.js';
 import { CALLS_MINUTES } from '../../../model/limits.js';
-import type { CallStatsSummary, HealthIssue } from '../../../model/ui-views.js';
+import type { CallStatsSummary, HealthIssue, StatsGap } from '../../../model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 const MINUTE_MS = 60_000;
@@ -103,7 +103,7 @@ export async function getFailingSince(
   const isFailing = (minute: CallsRow) =>
     areCallsFailing({ ...countTimedCalls(minute), windowMs: MINUTE_MS });
   const entries = services.map(async (service, i) => {
-    const minutes = i < HISTORY_LOOKUPS_MAX ? await getLastHour(source, service) : [];
+    const minutes = i < HISTORY_LOOKUPS_MAX ? (await getLastHour(source, service)).minutes : [];
     return [
       service,
       findBadStreakStart(minutes, isFailing) ?? source.time - (source.time % MINUTE_MS),
@@ -127,10 +127,48 @@ export async function findSlowServices(
   return (await Promise.all(candidates.map((candidate) => checkLatency(source, candidate)))).flat();
 }
 
-function getLastHour(source: ViewDataSource, service: string): Promise<readonly CallsRow[]> {
+export function getLastHour(
+  source: ViewDataSource,
+  service: string,
+): Promise<Pick<CallsResponse, 'minutes' | 'incompleteMembers'>> {
   return source.cached(`last hour of ${service}`, async () => {
     const response = await source.queryLocalMember('Calls', { service, minutes: CALLS_MINUTES });
-    return response?.minutes ?? [];
+    const { minutes = [], incompleteMembers = [] } = response ?? {};
+    return { minutes, incompleteMembers };
+  });
+}
+
+/** Returns the part of the time since `start` for which some members have no statistics. */
+export function toStatsGap(
+  incompleteMembers: CallsResponse['incompleteMembers'],
+  start: number,
+): StatsGap | undefined {
+  const members = incompleteMembers.filter(({ since }) => since > start);
+  if (members.length === 0) return undefined;
+  const until = Math.max(...members.map(({ since }) => since));
+  return { members: members.map(({ member }) => member).sort(), until };
+}
+
+const TREND_MINUTES = 30;
+
+interface CallTrends {
+  readonly byName: ReadonlyMap<string, Omit<CallTrend, 'name'>>;
+  readonly gap: StatsGap | undefined;
+}
+
+/** Returns the calls to each service in the last complete minutes. */
+export function getCallTrends(source: ViewDataSource): Promise<CallTrends> {
+  return source.cached('call trends', async () => {
+    const trendsUntil = source.time - (source.time % MINUTE_MS);
+    const response = await source.queryLocalMember('Calls', {
+      minutes: TREND_MINUTES,
+      trendsUntil,
+    });
+    const { trends = [], incompleteMembers = [] } = response ?? {};
+    return {
+      byName: new Map(trends.map(({ name, ...trend }) => [name, trend])),
+      gap: toStatsGap(incompleteMembers, trendsUntil - TREND_MINUTES * MINUTE_MS),
+    };
   });
 }
 
@@ -138,7 +176,7 @@ async function checkLatency(
   source: ViewDataSource,
   [service, calls]: [string, LatencyStats],
 ): Promise<HealthIssue[]> {
-  const minutes = await getLastHour(source, service);
+  const { minutes } = await getLastHour(source, service);
   const link = { cause: `services/${encodeURIComponent(service)}`, causeText: 'View instances' };
   const sortedP99s = minutes.flatMap(({ p99Ms }) => p99Ms ?? []).sort((a, b) => a - b);
   if (!isSlow(calls, sortedP99s[sortedP99s.length >> 1] ?? 0)) return [];

@@ -113,7 +113,7 @@ function getEventKey(event: TimelineEvent): string {
 }
 
 /** Operator actions on instances, whose subject is "service/id". */
-const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
+export const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
 const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {

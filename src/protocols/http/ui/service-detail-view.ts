@@ -28,6 +28,7 @@ import { getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
 import { listDepartures } from './departed-instances.js';
 import { parseCount, type Query } from './query-params.js';
+import { buildServiceGraphs } from './service-graphs.js';
 import { toServiceRow } from './service-list-view.js';
 
 const RECENT_WINDOW_MS = 15 * 60_000;
@@ -65,6 +66,9 @@ export async function buildServiceView(
     matching: matchingInstances.length,
     callsUnreachableMembers: allCalls.unreachableMembers,
     departures,
+    ...(query.graphs === 'true' && {
+      graphs: await buildServiceGraphs(source, row, serviceState.instances),
+    }),
     ...callers,
     settings: JSON.stringify({ policy, minimumHealthy, fields }, null, 2),
     ...(rollout && {

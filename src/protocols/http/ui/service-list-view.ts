@@ -15,7 +15,7 @@ import type {
 } from '../../../model/ui-views.js';
 import type { QueryResult } from '../../../server/read-query-types.js';
 import { UI_ROWS_MAX } from '../limits.js';
-import { getRecentCallStats } from './call-stats.js';
+import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query-params.js';
 
@@ -109,9 +109,10 @@ export async function buildServicesView(
   source: ViewDataSource,
   query: Query,
 ): Promise<Omit<ServicesView, 'frame'>> {
-  const [services, { byName: calls }] = await Promise.all([
+  const [services, { byName: calls }, trends] = await Promise.all([
     listAllServices(source),
     getRecentCallStats(source),
+    getCallTrends(source),
   ]);
   const searchText = (query.find ?? '').toLowerCase();
   const onlyUnhealthy = query.problems === 'true';
@@ -123,7 +124,11 @@ export async function buildServicesView(
   const pageOffset = parseCount(query.from);
   const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
   return {
-    rows,
+    rows: rows.map((row) => {
+      const trend = trends.byName.get(row.name);
+      return trend === undefined ? row : { ...row, trend };
+    }),
+    ...(trends.gap && { gap: trends.gap }),
     matching: matchingRows.length,
     all: services.length,
     closest:
