@@ -529,8 +529,9 @@ export class ApplyContext {
 
   /**
    * Called before a node's data is overwritten or deleted. The old value is added to the value
-   * history if it was current for a long time or was written by a different actor. `newData` is
-   * undefined if the node is being deleted. Returns the encoded author of the new value.
+   * history if the change names its actor, or if the value was current for a long time or was
+   * written by a different actor. `newData` is undefined if the node is being deleted. Returns the
+   * encoded author of the new value.
    */
   #retireValue(
     node: NodeRecord,
@@ -539,7 +540,8 @@ export class ApplyContext {
   ): Uint8Array {
     const by = this.#author;
     const isWorthRetaining = wasValueStable(modifyTime, this.time) || !wasWrittenBy(node, by.bytes);
-    if (isWorthRetaining && isDataLost(node.data, newData)) {
+    const isOperatorChange = this.author.actor !== '';
+    if ((isOperatorChange || isWorthRetaining) && isDataLost(node.data, newData)) {
       const { path, bytes, offset, large } = node;
       this.#replacedValues ??= [];
       this.#replacedValues.push({
@@ -547,6 +549,7 @@ export class ApplyContext {
         row: { bytes, offset, large },
         isDeleted: newData === undefined,
         by,
+        isOperatorChange,
       });
     }
     return by.bytes;

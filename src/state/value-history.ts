@@ -60,6 +60,11 @@ type ReplacingChange = Pick<ValueHistoryMetadata, 'revision' | 'time'>;
 export interface ReplacedValue extends Pick<ValueHistoryMetadata, 'path' | 'isDeleted' | 'by'> {
   /** The node's row before the change. */
   readonly row: StoredRow;
+  /**
+   * Whether the change names its actor, as the CLI and the web UI do. Such a change is exempt from
+   * the rate limit.
+   */
+  readonly isOperatorChange: boolean;
 }
 
 export interface ChangesRequest {
@@ -119,7 +124,7 @@ export class ValueHistoryRecord extends TrackedRow implements RowOwner {
     return this.slab.bytes;
   }
 
-  /** True if the value was overwritten by another actor shortly after it was written. */
+  /** True if the value was overwritten shortly after it was written. */
   get isShortLived(): boolean {
     return !wasValueStable(readStatField(this, 'modifyTime'), this.time);
   }
@@ -345,9 +350,10 @@ export class ValueHistory {
     }
   }
 
-  #add({ path, row, isDeleted, by }: ReplacedValue, { revision, time }: ReplacingChange): void {
-    if (!wasValueStable(readStatField(row, 'modifyTime'), time) && this.#isRateLimited(path, time))
-      return;
+  #add(replacedValue: ReplacedValue, { revision, time }: ReplacingChange): void {
+    const { path, row, isDeleted, by, isOperatorChange } = replacedValue;
+    const isExempt = isOperatorChange || wasValueStable(readStatField(row, 'modifyTime'), time);
+    if (!isExempt && this.#isRateLimited(path, time)) return;
     this.#ordinal = revision === this.#revision ? this.#ordinal + 1 : 0;
     this.#revision = revision;
     const ordinal = this.#ordinal;

@@ -4,6 +4,7 @@
  */
 import { describeSize } from '../format/units.js';
 import type { TreeView, ValueVersion } from '../model/ui-views.js';
+import { UI_ACTOR } from './actor-name.js';
 import { apiPath, request } from './api-client.js';
 import { formatCommand } from './cli-command.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
@@ -50,7 +51,7 @@ export async function writeValue(
   { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
 ): Promise<WriteResult> {
   const isNew = revision === undefined;
-  const response = await request(nodeApiPath(path, { reason, parents: isNew ? 'true' : '' }), {
+  const response = await request(nodeApiPath(path, { actor: UI_ACTOR, reason, parents: isNew ? 'true' : '' }), {
     method: 'PUT',
     headers: {
       'content-type': 'application/octet-stream',
@@ -204,7 +205,7 @@ async function deleteNode(
   { reason }: DialogInputs,
 ) {
   const response = await request(
-    nodeApiPath(path, { reason, recursive: hasChildren ? 'true' : '' }),
+    nodeApiPath(path, { actor: UI_ACTOR, reason, recursive: hasChildren ? 'true' : '' }),
     {
       method: 'DELETE',
       headers: hasChildren || revision === undefined ? {} : { 'if-match': `"${revision}"` },

@@ -5,6 +5,7 @@
 import { describeSize } from '../format/units.js';
 import { UI_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
+import { UI_ACTOR } from './actor-name.js';
 import { ApiError, apiPath, request } from './api-client.js';
 import { formatCommand } from './cli-command.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
@@ -320,7 +321,7 @@ async function undoImport(changes: readonly AppliedWrite[]): Promise<void> {
       if (before !== undefined) await writeValue(path, before, { revision, reason });
       else {
         const headers = { 'if-match': `"${revision}"` };
-        await request(nodeApiPath(path, { reason }), { method: 'DELETE', headers });
+        await request(nodeApiPath(path, { actor: UI_ACTOR, reason }), { method: 'DELETE', headers });
       }
     }
     showToast({ text: `The import of ${formatCount(changes.length, 'node')} was undone.` });

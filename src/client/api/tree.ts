@@ -247,9 +247,9 @@ export interface Tree {
   setAcl(path: string, acl: readonly AclEntry[], options?: VersionOptions): Promise<SetResult>;
   /**
    * Returns the current and previous values of a path, newest first, even after the node is
-   * deleted. A value is retained if it was current for at least ten seconds or was replaced by a
-   * different writer, up to 20 values and 256 KiB per path. Ephemeral, sequential and TTL nodes and
-   * services have no value history.
+   * deleted. A value is retained if it was current for at least ten seconds, or was replaced by a
+   * different writer or by a change with an `actor`, up to 20 values and 256 KiB per path.
+   * Ephemeral, sequential and TTL nodes and services have no value history.
    */
   history(path: string, options?: CallOptions): Promise<readonly NodeVersion[]>;
   /** Runs the guards and operations added by `build` atomically, at one revision. */

@@ -1,9 +1,9 @@
 /**
  * Checks the value history (V1, V2) against the writes in the log, with an independent
  * implementation of the retention rules. The history must contain every value that was current for
- * ten seconds or was replaced by a different actor, with its metadata, and nothing else. If more
- * values were replaced than can be retained, the most recent of those that were current for ten
- * seconds must be there.
+ * ten seconds or was replaced by a different or a named actor, with its metadata, and nothing else.
+ * If more values were replaced than can be retained, the most recent of those that were current for
+ * ten seconds must be there.
  */
 
 import type { Command } from '../../../src/model/command.js';
@@ -49,11 +49,11 @@ export class ValueHistoryChecker {
   onEntryApplied({ envelope, body }: Command, time: number, events: readonly TreeEvent[]): void {
     const declaredActor = 'by' in body ? (body.by?.actor ?? '') : '';
     const actor = formatActor(declaredActor, envelope.identities);
-    for (const event of events) this.#trackEvent(event, actor, time);
+    for (const event of events) this.#trackEvent(event, actor, time, declaredActor !== '');
     for (const path of new Set(events.map((event) => event.path))) this.#compare(path);
   }
 
-  #trackEvent(event: TreeEvent, actor: string, time: number): void {
+  #trackEvent(event: TreeEvent, actor: string, time: number, isActorNamed: boolean): void {
     const { type, path, data, stat, revision } = event;
     if (type === 'overridden') return;
     const previous = this.#currentValues.get(path);
@@ -61,7 +61,7 @@ export class ValueHistoryChecker {
     if (previous !== undefined && previous.data.length > 0 && !isSame) {
       const wasStable = time - previous.time >= STABLE_AFTER_MS;
       const replaced = { ...previous, endedAt: revision, endedBy: actor, wasStable };
-      const isRetained = wasStable || previous.writer !== actor;
+      const isRetained = isActorNamed || wasStable || previous.writer !== actor;
       if (isRetained)
         this.#replacedValues.set(path, [...(this.#replacedValues.get(path) ?? []), replaced]);
     }

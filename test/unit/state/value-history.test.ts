@@ -165,6 +165,32 @@ describe('history of an overwritten value', () => {
   });
 });
 
+describe('changes that name their actor', () => {
+  const by = { actor: 'ann@ops1', reason: '' };
+  const setAsOperator = (driver: HistoryDriver, data: string) =>
+    driver.execute({ kind: 'transact', guards: [], operations: [set('/limit', data)], by }, ANN);
+
+  it('a value is retained when the same operator corrects or deletes it at once', () => {
+    const driver = new HistoryDriver();
+    driver.stepMs = 1;
+    driver.createNode('/limit', '');
+    for (const data of ['10', '1OO', '100']) setAsOperator(driver, data);
+    driver.execute({ kind: 'deleteTree', path: '/limit', by }, ANN);
+    expect(driver.historyTexts('/limit')).toEqual(['100', '1OO', '10']);
+  });
+
+  it('a burst of them is not rate limited, stays within the limit of the path, and keeps a long-lived value', () => {
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', 'long');
+    driver.wait();
+    driver.stepMs = 1;
+    for (let i = 0; i <= 50; i++) setAsOperator(driver, `${i}`);
+    const latest = Array.from({ length: VALUE_HISTORY_PER_PATH_MAX - 1 }, (_, i) => `${49 - i}`);
+    expect(driver.historyTexts('/limit')).toEqual([...latest, 'long']);
+    expect(reloadFromCheckpoint(driver.tree).digest()).toBe(driver.tree.digest());
+  });
+});
+
 describe('history of a deleted node', () => {
   it("a node's value history survives its deletion and the creation of a new node at its path", () => {
     const driver = new HistoryDriver();

@@ -31,7 +31,8 @@ interface HistoryOptions extends Flags {
 }
 
 const HELP = `
-A value is retained if it was current for ten seconds, or if another actor replaced it: the last 20 values of a node, up to 256 KiB.
+A value is retained if it was replaced through the CLI or the web UI, by another actor, or after ten seconds:
+the last 20 values of a node, up to 256 KiB.
 Values of ephemeral, sequential and ttl nodes, and of services, are not retained. --purge does not erase the current value:
 change a secret first. Purged values remain in backups, and for a while in the members' logs, so always rotate a leaked secret.`;
 
