@@ -65,6 +65,18 @@ export function toRolloutFields(rollout: Rollout): Record<string, string> {
   };
 }
 
+/** Returns the settings with another state of their rollout. */
+export function withRollout(settings: ServiceSettings, rollout: Rollout): ServiceSettings {
+  const { policy, minimumHealthy, fields } = settings;
+  return { policy, minimumHealthy, fields: { ...fields, ...toRolloutFields(rollout) } };
+}
+
+/** Returns the path of the lock that the process driving a service's rollout holds. */
+export const rolloutLockPath = (service: string): string => `/locks/rollout-${service}`;
+
+/** The reason of a rollback for which the operator gave none. */
+export const MANUAL_ROLLBACK_REASON = 'it was undone manually';
+
 export function isRolloutFinished({ state }: Rollout): boolean {
   return state === 'done' || state === 'returned';
 }

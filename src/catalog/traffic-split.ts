@@ -5,7 +5,11 @@
  * left unchanged. A caller that selects a version by tag therefore gets it, and a forgotten split
  * cannot take a service down. Pure.
  */
-import { SPLIT_FIELD_NAMES, validateSettingsField } from '../codec/balancing-fields.js';
+import {
+  ROLLOUT_FIELD_NAMES,
+  SPLIT_FIELD_NAMES,
+  validateSettingsField,
+} from '../codec/balancing-fields.js';
 import { hash32 } from '../lib/murmur3.js';
 import type { Instance } from '../model/instance.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
@@ -36,6 +40,16 @@ export function toSplitFields({ tag, value, weight, seed }: Split): Record<strin
   return { [tagField]: `${tag}=${value}`, [weightField]: String(weight), [seedField]: seed };
 }
 
+/** Returns the settings with another split, or with none. This ends a rollout. */
+export function withSplit(settings: ServiceSettings, split: Split | undefined): ServiceSettings {
+  const fields: Record<string, string> = { ...settings.fields };
+  // Drop the rollout fields too, because the progress of a rollout does not apply to a different
+  // split.
+  for (const name of [...SPLIT_FIELD_NAMES, ...ROLLOUT_FIELD_NAMES]) delete fields[name];
+  const { policy, minimumHealthy } = settings;
+  return { policy, minimumHealthy, fields: { ...fields, ...(split && toSplitFields(split)) } };
+}
+
 export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split): boolean {
   return tags[tag] === value;
 }
@@ -62,3 +76,5 @@ export type Side = 'old' | 'new';
 export function getSide(instance: Pick<Instance, 'tags'>, split: Split): Side {
   return isNewVersion(instance, split) ? 'new' : 'old';
 }
+
+export const formatVersionTag = ({ tag, value }: Split): string => `${tag}=${value}`;

@@ -7,11 +7,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
 import {
+  formatVersionTag,
   getSide,
   isNewVersion,
   parseSplit,
-  type Side,
-  toSplitFields,
+  withSplit,
 } from '../catalog/traffic-split.js';
 import type {
   Client,
@@ -20,8 +20,8 @@ import type {
   ServiceDetails,
   ServiceSettingsView,
 } from '../client/index.js';
-import { ROLLOUT_FIELD_NAMES, SPLIT_FIELD_NAMES } from '../codec/balancing-fields.js';
 import { servicePath } from '../codec/instance.js';
+import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
 import { count } from '../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
@@ -134,13 +134,7 @@ export function applySplitUpdate(
   settings: Settings,
   splitUpdate: SplitUpdate,
 ): Settings {
-  const split = splitUpdate(snapshot, parseSplit(settings));
-  const fields: Record<string, string> = { ...settings.fields };
-  // Drop the rollout fields too, because the progress of a rollout does not apply to a different
-  // split.
-  for (const name of [...SPLIT_FIELD_NAMES, ...ROLLOUT_FIELD_NAMES]) delete fields[name];
-  const { policy, minimumHealthy } = settings;
-  return { policy, minimumHealthy, fields: { ...fields, ...(split && toSplitFields(split)) } };
+  return withSplit(settings, splitUpdate(snapshot, parseSplit(settings)));
 }
 
 export async function changeSplit(
@@ -210,55 +204,6 @@ export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split:
   throw new Failure(`${message}; its instances have ${versionList}`, startHint);
 }
 
-/**
- * Returns how many suspects (timed-out instances) would receive traffic in the old or new version
- * of a split (`side`), or 0 if that version has a healthy instance.
- */
-function countSuspectsIfNoneHealthy(
-  { instances, suspects }: ServiceSnapshot,
-  split: Split,
-  side: Side,
-): number {
-  const allInstances = [...instances, ...suspects.map(({ instance }) => instance)];
-  const sideInstances = allInstances.filter((instance) => getSide(instance, split) === side);
-  if (sideInstances.some(isHealthy)) return 0;
-  return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
-}
-
-/**
- * Returns a warning if changing the traffic split sends more traffic to a version whose instances
- * have all timed out.
- */
-export function describeSuspectRisk(
-  snapshot: ServiceSnapshot,
-  oldSplit: Split | undefined,
-  newSplit: Split | undefined,
-): string | undefined {
-  if (newSplit === undefined) return undefined;
-  const isSame =
-    oldSplit !== undefined && formatVersionTag(oldSplit) === formatVersionTag(newSplit);
-  for (const side of ['old', 'new'] as const) {
-    // For a new split, one version gains traffic only if instances of the other version have been
-    // receiving some.
-    const gainsTraffic = isSame
-      ? getSidePercent(newSplit, side) > getSidePercent(oldSplit, side)
-      : getSidePercent(newSplit, side) > 0 &&
-        route(snapshot.instances, oldSplit).endpoints.some(
-          (instance) => getSide(instance, newSplit) !== side,
-        );
-    const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, newSplit, side) : 0;
-    if (suspects === 0) continue;
-    const sideLabel = `${side === 'new' ? 'with' : 'without'} ${formatVersionTag(newSplit)}`;
-    const suspectsText = `only ${count(suspects, 'suspect')}, which may be dead`;
-    return `${snapshot.service} has no healthy instance ${sideLabel}: ${suspectsText}`;
-  }
-  return undefined;
-}
-
-function getSidePercent({ weight }: Split, side: Side): number {
-  return side === 'new' ? weight : 100 - weight;
-}
-
 export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
   if (split === undefined)
     throw new Failure(`${snapshot.service} has no split`, 'there is no split to end');
@@ -299,5 +244,3 @@ function checkSplitCanEnd(
       : `cannot split traffic to ${formatVersionTag(nextSplit)} yet: ${currentState}, and ${message}`;
   throw new Failure(fullMessage, `stop ${idleInstances.length === 1 ? 'it' : 'them'} first`);
 }
-
-export const formatVersionTag = ({ tag, value }: Split): string => `${tag}=${value}`;

@@ -4,7 +4,7 @@
  */
 
 import { route } from '../../catalog/routing.js';
-import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import { formatVersionTag, isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
 import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
@@ -16,7 +16,7 @@ import { describeTags } from '../instance-event-format.js';
 import { toInstanceJson } from '../json-output.js';
 import { type Output, parseName } from '../option-parsers.js';
 import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
-import { formatVersionTag, readSettings } from '../service-settings.js';
+import { readSettings } from '../service-settings.js';
 
 const COLUMNS: readonly Column<Instance>[] = [
   { title: 'ID', value: (row) => row.id },

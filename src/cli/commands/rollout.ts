@@ -4,7 +4,13 @@
  */
 import { InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_LIMITS, type RolloutVerdict } from '../../catalog/canary-analysis.js';
-import { describeStep, getStepStatus, isRolloutFinished } from '../../catalog/rollout.js';
+import {
+  describeStep,
+  getStepStatus,
+  isRolloutFinished,
+  MANUAL_ROLLBACK_REASON,
+  rolloutLockPath,
+} from '../../catalog/rollout.js';
 import { getStageKey } from '../../catalog/traffic-split.js';
 import type { Client } from '../../client/index.js';
 import {
@@ -30,7 +36,6 @@ import {
   readNewVersionInstances,
   requireRollout,
   rollBackWith,
-  rolloutLockPath,
   startRollout,
   transitionTo,
   updateRollout,
@@ -112,7 +117,7 @@ export function addRollout(program: Command): void {
         await updateRollout(
           client,
           service,
-          rollBackWith(reason ?? 'it was undone manually'),
+          rollBackWith(reason ?? MANUAL_ROLLBACK_REASON),
           reason,
         ),
       );

@@ -4,15 +4,14 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { route } from '../../catalog/routing.js';
-import { getSide, isNewVersion, parseSplit, type Side } from '../../catalog/traffic-split.js';
-import type { Client, Instance } from '../../client/index.js';
+import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import type { Client } from '../../client/index.js';
 import {
   SPLIT_FIELD_NAMES,
   SPLIT_WEIGHT_REQUIREMENT,
   validateSettingsField,
 } from '../../codec/balancing-fields.js';
-import { count } from '../../format/units.js';
+import { describeSplit, describeSuspectRisk } from '../../format/traffic-split.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -24,9 +23,7 @@ import { note, printable, printObject, printText } from '../output.js';
 import {
   applySplitUpdate,
   changeSplit,
-  describeSuspectRisk,
   endSplit,
-  formatVersionTag,
   readServiceSnapshot,
   type ServiceSnapshot,
   type Settings,
@@ -140,63 +137,4 @@ function toSplitJson({ service, instances }: ServiceSnapshot, split: Split | und
       .filter((instance) => isNewVersion(instance, split) === isNew)
       .map(({ id }) => id);
   return { service, split, new: getInstanceIds(true), old: getInstanceIds(false) };
-}
-
-/**
- * Describes the split: each version's share of users, and the resulting share of calls per server.
- */
-export function describeSplit(
-  { service, instances }: ServiceSnapshot,
-  split: Split | undefined,
-): string[] {
-  if (split === undefined) return [`${service}: no split`];
-  const name = formatVersionTag(split);
-  const { weight } = split;
-  const { old: oldEndpoints, new: newEndpoints } = endpointsBySide(instances, split);
-  const weightText = `${name} gets ${weight} % of the users`;
-  if (newEndpoints.length + oldEndpoints.length === 0)
-    return [`${service}: no server is UP; ${weightText} once both versions have one`];
-  if (!instances.some(isHealthy) && (newEndpoints.length === 0 || oldEndpoints.length === 0))
-    return [
-      `${service}: no server is UP; until one is, ${countServers([...newEndpoints, ...oldEndpoints])} ${newEndpoints.length > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`,
-    ];
-  if (newEndpoints.length === 0)
-    return [
-      `${service}: no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`,
-    ];
-  if (oldEndpoints.length === 0)
-    return [
-      `${service}: only servers with ${name} are UP; they serve all users until another server is UP; then ${weightText}`,
-      `\`rollcall split ${service} --end\` ends the split`,
-    ];
-  const describeLoad = (share: number, servers: readonly Instance[]): string =>
-    `${countServers(servers)}, ${servers.length > 1 ? 'each ' : ''}with ${Number((share / servers.length).toFixed(2))} % of the calls`;
-  return [
-    `${service}: ${weightText}`,
-    `with ${name}: ${describeLoad(weight, newEndpoints)}`,
-    `others: ${describeLoad(100 - weight, oldEndpoints)}`,
-  ];
-}
-
-/**
- * Returns the endpoints of each version. For a version with no traffic, returns those that it would
- * have if it had some.
- */
-function endpointsBySide(instances: readonly Instance[], split: Split) {
-  const { endpoints, idle } = route(instances, split);
-  const endpointsFor = (side: Side): readonly Instance[] => {
-    const isOnSide = (instance: Instance) => getSide(instance, split) === side;
-    return side === idle ? route(instances.filter(isOnSide)).endpoints : endpoints.filter(isOnSide);
-  };
-  return { old: endpointsFor('old'), new: endpointsFor('new') };
-}
-
-/** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */
-function countServers(endpoints: readonly Instance[]): string {
-  const healthyCount = endpoints.filter(isHealthy).length;
-  const suspects = endpoints.length - healthyCount;
-  return [
-    ...(healthyCount > 0 ? [count(healthyCount, 'server')] : []),
-    ...(suspects > 0 ? [count(suspects, 'suspect')] : []),
-  ].join(' and ');
 }

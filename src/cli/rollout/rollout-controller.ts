@@ -10,10 +10,16 @@ import {
   isRolloutFinished,
   parseRollout,
   rollBack,
-  toRolloutFields,
+  rolloutLockPath,
+  withRollout,
 } from '../../catalog/rollout.js';
 import { initialBaseline } from '../../catalog/rollout-baseline.js';
-import { getStageKey, isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import {
+  formatVersionTag,
+  getStageKey,
+  isNewVersion,
+  parseSplit,
+} from '../../catalog/traffic-split.js';
 import type { Client } from '../../client/index.js';
 import type { Time } from '../../lib/environment.js';
 import { sleep, withTimeout } from '../../lib/time/timeout.js';
@@ -24,10 +30,8 @@ import type { Baseline, Rollout, RolloutLimits } from '../../model/rollout.js';
 import type { Split } from '../../model/split.js';
 import { Failure } from '../errors.js';
 import {
-  applySplitUpdate,
   changeSettings,
   checkVersionIsUp,
-  formatVersionTag,
   generateSeed,
   readServiceSnapshot,
   readSettings,
@@ -73,11 +77,7 @@ export async function startRollout(
       return settings;
     }
     const split = createInitialSplit(snapshot, parseSplit(settings), plan);
-    const { fields, ...otherSettings } = applySplitUpdate(snapshot, settings, () => split);
-    return {
-      ...otherSettings,
-      fields: { ...fields, ...toRolloutFields({ ...initialRollout, split }) },
-    };
+    return withRollout(settings, { ...initialRollout, split });
   };
   await changeSettings(client, snapshot, { change, reason: `rollout of ${version}` });
 }
@@ -152,7 +152,7 @@ export async function updateRollout(
   let updatedRollout!: Rollout;
   const applyUpdate = (settings: Settings): Settings => {
     updatedRollout = change(requireRollout(service, settings));
-    return { ...settings, fields: { ...settings.fields, ...toRolloutFields(updatedRollout) } };
+    return withRollout(settings, updatedRollout);
   };
   await changeSettings(client, currentService, { change: applyUpdate, reason });
   return updatedRollout;
@@ -202,8 +202,6 @@ type RolloutResult = { readonly rollout: Rollout | undefined };
 
 const POLL_INTERVAL_MS = 1_000;
 const LOCK_RELEASE_TIMEOUT_MS = 2_000;
-
-export const rolloutLockPath = (service: string): string => `/locks/rollout-${service}`;
 
 /**
  * Drives a rollout to completion. Once per second, it evaluates the call stats of the new version
@@ -300,14 +298,8 @@ async function reconcileRollout(
   // A version without instances must not advance, because the first instance to come back would
   // receive the version's entire share of the traffic.
   if (nextRollout.state !== 'returned' && (await instances()).length === 0) return undefined;
-  const { policy, minimumHealthy, fields, version } = settings;
-  const newSettings = {
-    policy,
-    minimumHealthy,
-    fields: { ...fields, ...toRolloutFields(nextRollout) },
-  };
-  await client.admin.setService(service, newSettings, {
-    version,
+  await client.admin.setService(service, withRollout(settings, nextRollout), {
+    version: settings.version,
     reason: nextRollout.reason || 'rollout',
   });
   return isRolloutFinished(nextRollout) ? { rollout: nextRollout } : undefined;

@@ -3,13 +3,12 @@
  * line. It is never written to the cluster, not even in the reason for a rollback.
  */
 import type { Verification } from '../../catalog/rollout.js';
-import { getStageKey } from '../../catalog/traffic-split.js';
+import { formatVersionTag, getStageKey } from '../../catalog/traffic-split.js';
 import { describeDuration } from '../../format/units.js';
 import type { Instance } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { Split } from '../../model/split.js';
 import { EXIT, Failure } from '../errors.js';
-import { formatVersionTag } from '../service-settings.js';
 
 /** Verifies one rollout step, given the instances of the new version. Never rejects. */
 export type Verify = (

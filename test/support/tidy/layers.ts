@@ -293,6 +293,10 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'protocols/dns/zone-names.ts', imports: [], isPure: true },
   { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
   {
+    folder: 'format/traffic-split.ts',
+    imports: ['model', 'format', 'catalog/routing.ts', 'catalog/traffic-split.ts'],
+  },
+  {
     folder: 'ui',
     imports: ['model', 'format'],
     packages: ['preact', '@preact/signals', 'diff', 'uplot'],

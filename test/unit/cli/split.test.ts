@@ -6,7 +6,6 @@ import { describe, expect, test, vi } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { listInstances, withSplitColumn } from '../../../src/cli/commands/instances.js';
-import { describeSplit } from '../../../src/cli/commands/split.js';
 import {
   applySplitUpdate,
   endSplit,
@@ -16,6 +15,7 @@ import {
   setVersionWeight,
 } from '../../../src/cli/service-settings.js';
 import type { Client } from '../../../src/client/index.js';
+import { describeSplit } from '../../../src/format/traffic-split.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 
