@@ -10,7 +10,6 @@ import { findAccessibilityViolations } from '../../support/browser.js';
 import { useUiFixture } from '../../support/ui-fixture.js';
 
 const uiFixture = useUiFixture();
-const HISTORY_MIN_AGE_MS = 10_500;
 
 async function save(page: Page, reason = ''): Promise<void> {
   await page.getByRole('button', { name: 'Review and save' }).click();
@@ -29,24 +28,26 @@ test('a value can be created, edited with a diff and a reason, compared and rest
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 100}');
   await page.getByText('Valid JSON').waitFor();
   await save(page);
-  // Wait before editing the value again: the node's history retains only values that were current
-  // for a minimum time.
-  await page.waitForTimeout(HISTORY_MIN_AGE_MS);
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200');
   await page.getByText('Valid JSON').waitFor({ state: 'detached' });
   await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200}');
-  await save(page, 'Black Friday');
-  await page.locator('.history', { hasText: 'Black Friday' }).waitFor();
+  // With no reason, this write differs from the first in nothing but the value.
+  await save(page);
   await page.getByRole('link', { name: /^Compare/ }).click();
   await page.locator('.side.old', { hasText: '"rps": 100' }).waitFor();
   await page.locator('.side.new', { hasText: '"rps": 200' }).waitFor();
   await page.getByRole('button', { name: /^Restore/ }).click();
   await page
     .getByRole('dialog')
+    .getByLabel(/^Reason/)
+    .fill('Black Friday');
+  await page
+    .getByRole('dialog')
     .getByRole('button', { name: /^Restore version/ })
     .click();
   await page.getByText('was restored as version').waitFor();
+  await page.locator('.history', { hasText: 'Black Friday' }).waitFor();
   expect(String((await client.get('/config/limits'))?.data)).toBe('{"rps": 100}');
   expect(browserErrors).toEqual([]);
 });
