@@ -169,6 +169,43 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
 
 export const FIELD_NAMES: readonly string[] = [...FIELD_VALIDATORS.keys()];
 
+interface EditableField {
+  readonly name: string;
+  /** The field's group in `SETTING_RANGES`, or empty if it does not concern load balancing. */
+  readonly group: string;
+  /** Describes the valid values, such as "a number from 0 to 100". */
+  readonly requirement: string;
+  /** The default as text, or empty if there is none. */
+  readonly fallback: string;
+  /** All valid values, if the field is a switch. */
+  readonly choices: readonly string[] | undefined;
+}
+
+/** Lists the fields that operators set directly: all but those of a split and a rollout. */
+export function listEditableFields(): EditableField[] {
+  const groups: Readonly<Record<string, Readonly<Record<string, SettingRange>>>> = {
+    ...SETTING_RANGES,
+    root: { ...SETTING_RANGES.root, boundedLoad: BOUNDED_LOAD_RANGE },
+    '': { [SUSPECT_TIMEOUT_FIELD]: SUSPECT_TIMEOUT_RANGE },
+  };
+  return [...FIELD_VALIDATORS]
+    .filter(([name]) => !/^(split|rollout)\./.test(name))
+    .map(([name, validate]) => {
+      const [prefix = '', key = name] = name.split('.');
+      const isGeneral = name === EXPECTED_FIELD || name === SUSPECT_TIMEOUT_FIELD;
+      const group = isGeneral ? '' : prefix in groups ? prefix : 'root';
+      const fallback = groups[group]![key]?.[0];
+      return {
+        name,
+        group,
+        // No field accepts the empty string, and a validator reports what it requires.
+        requirement: validate('')!,
+        fallback: Number.isFinite(fallback) ? String(fallback) : '',
+        choices: validate === validateOnOff ? [ON, OFF] : undefined,
+      };
+    });
+}
+
 /**
  * Returns an error message if the load balancing policy is unknown. An empty name is valid and
  * leaves the choice to the callers.

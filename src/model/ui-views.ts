@@ -7,7 +7,9 @@
 import type { CallTrend } from './call-stats.js';
 import type { Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
+import type { ServiceSettings } from './settings.js';
 import type { CallerProtocol } from './subscribers.js';
+import type { SplitView } from './ui-split-view.js';
 
 /** Metadata sent with every view: the member that serves it and the viewer's permissions. */
 export interface ViewMetadata {
@@ -153,6 +155,8 @@ export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
   readonly trend?: Omit<CallTrend, 'name'>;
   /** The reason for the service's health status, as text. Empty if there is nothing to report. */
   readonly reasonText: string;
+  /** A summary of the traffic split, such as "split: version=8 at 5 %". Only in the service list. */
+  readonly split?: string;
 }
 
 /**
@@ -261,18 +265,10 @@ export interface ServiceView extends WithViewMetadata {
   readonly unreachableMembers: readonly string[];
   /** A sentence that says why the callers are hidden from the viewer. Empty if they are visible. */
   readonly accessNotice: string;
-  /** The service's settings as JSON text, as `rollcall services show` prints them. */
-  readonly settings: string;
-  /** The status of the service's rollout, and when it reached that status. */
-  readonly rollout?: {
-    readonly text: string;
-    readonly since: number;
-    /**
-     * The call results of both versions, and what blocks a promotion. Empty once the rollout has
-     * finished.
-     */
-    readonly details: readonly string[];
-  };
+  /** The service's settings, and the revision on which a change to them is conditional. */
+  readonly settings: ServiceSettings & { readonly revision: number };
+  /** The traffic split and its rollout, if the service has one. */
+  readonly split?: SplitView;
 }
 
 export interface ValueVersion {

@@ -17,6 +17,8 @@ import { Age, Moment, Since } from './time-display.js';
 import { type Listing, useView } from './view-feed.js';
 
 const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
+const SplitPanel = lazy(async () => (await import('./split-panel.js')).SplitPanel);
+const SettingsForm = lazy(async () => (await import('./settings-form.js')).SettingsForm);
 
 export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
@@ -47,16 +49,6 @@ export function ServicePage({ name }: { readonly name: string }) {
         <p>
           {formatHealth(service)} {service.since > 0 && <Since at={service.since} />}
         </p>
-        {view.rollout && (
-          <p>
-            Rollout: {view.rollout.text}, <Since at={view.rollout.since} />
-          </p>
-        )}
-        {view.rollout?.details.map((line) => (
-          <p key={line} class="faint">
-            {line}
-          </p>
-        ))}
       </div>
       {(service.calls || view.callsUnreachableMembers.length > 0) && (
         <section class="card">
@@ -64,6 +56,7 @@ export function ServicePage({ name }: { readonly name: string }) {
           <CallStatsPanel calls={service.calls} unreachableMembers={view.callsUnreachableMembers} />
         </section>
       )}
+      {view.split && <SplitPanel key={name} view={view} splitView={view.split} />}
       <nav class="parts" aria-label={`Sections of ${name}`}>
         {tabs.map(([value, text]) => (
           <a
@@ -81,7 +74,7 @@ export function ServicePage({ name }: { readonly name: string }) {
         (view.graphs ? <GraphsTab name={name} graphs={view.graphs} /> : <Loading />)}
       {tab === 'departures' && <DeparturesTab view={view} />}
       {tab === 'callers' && callers && <CallersTab view={view} />}
-      {tab === 'settings' && <SettingsTab view={view} />}
+      {tab === 'settings' && <SettingsForm key={name} view={view} />}
     </>
   );
 }
@@ -270,25 +263,6 @@ function CallersTab({ view }: { readonly view: ServiceView }) {
           </tbody>
         </table>
       )}
-    </>
-  );
-}
-
-function SettingsTab({ view }: { readonly view: ServiceView }) {
-  const { settings, service } = view;
-  const isSet = settings !== '' && settings !== '{}';
-  return (
-    <>
-      {isSet ? (
-        <pre class="value">{settings}</pre>
-      ) : (
-        <p class="empty">
-          <b>{service.name} has no settings of its own.</b> Its callers use the load balancing
-          configured in their code.
-        </p>
-      )}
-      <p class="faint">To change the settings, use the CLI:</p>
-      <Command text={formatCommand(['services', 'set', service.name], { expect: '3' })} />
     </>
   );
 }

@@ -176,6 +176,7 @@ function ServiceTableRow({
         <a href={buildHref('services', [name])}>
           <bdi>{name}</bdi>
         </a>
+        {row.split && <p class="split-note">{row.split}</p>}
       </th>
       <td>{isRemoved ? 'no longer listed' : formatHealth(row)}</td>
       <td class="wide faint">{since > 0 && <Age of={since} key={since} />}</td>

@@ -298,7 +298,13 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'ui',
-    imports: ['model', 'format'],
+    imports: [
+      'model',
+      'format',
+      'catalog',
+      'codec/balancing-fields.ts',
+      'codec/service-settings.ts',
+    ],
     packages: ['preact', '@preact/signals', 'diff', 'uplot'],
   },
   { folder: 'client', imports: CLIENT_IMPORTS, packages: [...GRPC_PACKAGES, 'node:'] },

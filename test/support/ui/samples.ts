@@ -274,7 +274,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       callsUnreachableMembers: [],
       unreachableMembers: [],
       accessNotice: '',
-      settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
+      settings: { policy: 'p2c', minimumHealthy: 0, fields: { expected: '12' }, revision: 7 },
     },
     tree: {
       frame: viewMetadata,

@@ -1,28 +1,18 @@
 /** Builds the web UI's view of one service: its instances, recent departures and callers. */
 
 import { validateServiceName } from '../../../api/catalog-operations.js';
-import {
-  describeStep,
-  getStepStatus,
-  isRolloutFinished,
-  parseRollout,
-} from '../../../catalog/rollout.js';
-import { getStageKey, isNewVersion } from '../../../catalog/traffic-split.js';
 import { getExpectedCount } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
-import { describeRollout } from '../../../format/instance-counts.js';
 import {
   describeHealthFailures,
   shorten,
   summarizeHealth,
 } from '../../../format/instance-health.js';
 import { RollcallError } from '../../../model/errors.js';
-import { type Instance, isHealthy } from '../../../model/instance.js';
-import type { Rollout } from '../../../model/rollout.js';
+import type { Instance } from '../../../model/instance.js';
 import type { Caller } from '../../../model/subscribers.js';
 import type { InstanceRow, ServiceView } from '../../../model/ui-views.js';
-import { fromSplitCallsMessage } from '../../../rpc/proto-conversions.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
@@ -30,6 +20,7 @@ import { listDepartures } from './departed-instances.js';
 import { parseCount, type Query } from './query-params.js';
 import { buildServiceGraphs } from './service-graphs.js';
 import { toServiceRow } from './service-list-view.js';
+import { buildSplitView } from './split-view.js';
 
 const RECENT_WINDOW_MS = 15 * 60_000;
 
@@ -57,7 +48,7 @@ export async function buildServiceView(
   const page = matchingInstances.slice(pageOffset, pageOffset + UI_ROWS_MAX);
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
-  const rollout = parseRollout(service.settings);
+  const split = await buildSplitView(source, name, service.settings, serviceState.instances);
   const since = service.counts.since || (departures[0]?.time ?? 0);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   return {
@@ -70,33 +61,9 @@ export async function buildServiceView(
       graphs: await buildServiceGraphs(source, row, serviceState.instances),
     }),
     ...callers,
-    settings: JSON.stringify({ policy, minimumHealthy, fields }, null, 2),
-    ...(rollout && {
-      rollout: await buildRolloutView(source, name, rollout, serviceState.instances),
-    }),
+    settings: { policy, minimumHealthy, fields, revision: service.settingsRevision },
+    ...(split && { split }),
   };
-}
-
-async function buildRolloutView(
-  source: ViewDataSource,
-  service: string,
-  rollout: Rollout,
-  instances: readonly Instance[],
-): Promise<NonNullable<ServiceView['rollout']>> {
-  const { split, since } = rollout;
-  const text = describeRollout(rollout);
-  if (isRolloutFinished(rollout)) return { text, since, details: [] };
-  const calls = await source.cached(`split calls of ${service}`, () =>
-    source.queryLocalMember('Calls', { service, minutes: 1 }),
-  );
-  const status = getStepStatus(rollout, {
-    reports: calls?.split === getStageKey(split) ? calls.reports.map(fromSplitCallsMessage) : [],
-    elapsedMs: source.time - since,
-    hasInstances: instances.some(
-      (instance) => isHealthy(instance) && isNewVersion(instance, split),
-    ),
-  });
-  return { text, since, details: describeStep(status) };
 }
 
 const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];

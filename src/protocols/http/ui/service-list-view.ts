@@ -18,6 +18,7 @@ import { UI_ROWS_MAX } from '../limits.js';
 import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query-params.js';
+import { withSplitSummaries } from './split-view.js';
 
 /** Returns a row for every service, sorted by name. */
 export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
@@ -122,7 +123,10 @@ export async function buildServicesView(
     .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
   const comparator = COMPARATORS[query.order as keyof typeof COMPARATORS] ?? COMPARATORS.problems;
   const pageOffset = parseCount(query.from);
-  const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
+  const rows = await withSplitSummaries(
+    source,
+    matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX),
+  );
   return {
     rows: rows.map((row) => {
       const trend = trends.byName.get(row.name);

@@ -73,7 +73,7 @@ describe('the service view', () => {
     expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
       `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
     );
-    expect(JSON.parse(settings)).toMatchObject({ fields: {} });
+    expect(settings).toEqual({ policy: '', minimumHealthy: 0, fields: {}, revision: 0 });
   });
 });
 
@@ -82,16 +82,17 @@ test('the service view reports the progress of a rollout', async () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
   const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, steps: [5, 100], since: 4_711 });
   await send('PUT', 'services/rolled/settings', { fields });
-  const { rollout } = await fetchView('service', 'name=rolled');
-  expect(rollout).toEqual({
-    text: mentioning('version=8', '5', '100'),
-    since: 4_711,
-    details: [
-      mentioning('new version'),
-      mentioning('old version'),
-      mentioning('promotion blocked', 'report'),
-    ],
+  const view = (await fetchView('service', 'name=rolled')).split!;
+  const { rollout } = view;
+  expect(view).toMatchObject({
+    old: { instances: 0, up: 0 },
+    new: { versions: ['version=8'], up: 1, calls: { requests: 0 } },
+    notice: mentioning('version=8', 'all users'),
+    rollout: { stored: { since: 4_711 }, blockers: [mentioning('report')], isUndriven: true },
   });
+  expect((await fetchView('services', 'find=rolled')).rows).toMatchObject([
+    { split: mentioning('version=8', '5 %') },
+  ]);
   expect(rollout!.text).toMatchInlineSnapshot(
     `"version=8 receives 5 % of the traffic; then 100 %"`,
   );

@@ -1,0 +1,151 @@
+/**
+ * Tests the web UI's rollout panel and its forms for a split's weight and a service's settings. No
+ * action applies to a state that the operator has not seen.
+ */
+import type { Page } from 'playwright-core';
+import { expect, test } from 'vitest';
+import { parseRollout, rolloutLockPath } from '../../../src/catalog/rollout.js';
+import { parseSplit } from '../../../src/catalog/traffic-split.js';
+import { startRollout, updateRollout } from '../../../src/cli/rollout/rollout-controller.js';
+import { readSettings } from '../../../src/cli/service-settings.js';
+import { connect } from '../../../src/client/index.js';
+import {
+  findAccessibilityViolations,
+  measureHorizontalOverflow,
+  NARROW_VIEWPORT,
+  WIDE_VIEWPORT,
+} from '../../support/browser.js';
+import { useUiFixture } from '../../support/ui-fixture.js';
+
+const uiFixture = useUiFixture();
+
+async function startCanary(service: string) {
+  const { client } = uiFixture();
+  for (const [i, version] of ['7', '7', '8'].entries()) {
+    const options = { id: `host${i}`, tags: { version } };
+    await client.register(service, { port: 80, address: `10.0.0.${i + 1}` }, options);
+  }
+  const plan = { version: 'version=8', steps: [1, 25, 50, 100], everyMs: 600_000 };
+  await startRollout(client, service, plan);
+  await updateRollout(client, service, (rollout) => {
+    return { ...rollout, split: { ...rollout.split, weight: 25 } };
+  });
+  return () => readSettings(client, service);
+}
+
+const button = (page: Page, name: string) =>
+  page.locator('main').getByRole('button', { name, exact: true });
+
+const submitDialog = (page: Page) => page.locator('dialog [type=submit]').click();
+
+async function confirm(page: Page, name: string): Promise<void> {
+  await button(page, name).click();
+  await submitDialog(page);
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+}
+
+async function expectAccessible(page: Page): Promise<void> {
+  for (const [colorScheme, viewport] of [
+    ['dark', NARROW_VIEWPORT],
+    ['light', WIDE_VIEWPORT],
+  ] as const) {
+    await page.setViewportSize(viewport);
+    await page.emulateMedia({ colorScheme });
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+    expect(await measureHorizontalOverflow(page)).toBe(0);
+  }
+}
+
+test('a failing canary is listed, compared with the old version, paused, resumed and rolled back', async () => {
+  const { client, cluster, open } = uiFixture();
+  const settings = await startCanary('web');
+  const caller = connect(cluster.endpoints);
+  const web = await caller.discover('web').ready({ min: 3 });
+  for (let i = 0; i < 400; i++) {
+    const call = web.acquire();
+    call.report(call.instance.id === 'host2' && i % 8 === 0 ? 'error' : 'ok');
+  }
+  await caller.close();
+  const { page, browserErrors } = await open('services');
+  await page.getByText('rolling out: version=8 at 25 %').waitFor();
+  await page.getByRole('link', { name: 'web', exact: true }).click();
+  const panel = page.locator('.split');
+  await panel.getByText('No process drives this rollout').waitFor();
+  expect(await panel.locator('[aria-current=step]').innerText()).toContain('25 %');
+  const failedCells = panel.getByRole('row', { name: /^Failed/ }).getByRole('cell');
+  await failedCells.first().waitFor();
+  expect((await failedCells.allInnerTexts()).map((text) => Number.parseFloat(text) > 0)).toEqual([
+    false,
+    true,
+  ]);
+  await expectAccessible(page);
+
+  await client.lock(rolloutLockPath('web')).acquire();
+  await panel.getByText('No process drives this rollout').waitFor({ state: 'detached' });
+  await confirm(page, 'Pause');
+  await panel.getByRole('listitem').getByText('the rollout is paused').waitFor();
+  expect(parseRollout(await settings())?.state).toBe('paused');
+  await confirm(page, 'Resume');
+  await panel.getByText('Rollout in progress').waitFor();
+  expect(parseRollout(await settings())?.state).toBe('running');
+  await confirm(page, 'Roll back');
+  await panel.getByRole('heading', { name: 'Rolled back' }).waitFor();
+  expect(parseRollout(await settings())).toMatchObject({ state: 'returned', split: { weight: 0 } });
+  expect(await button(page, 'Roll back').count()).toBe(0);
+  expect(browserErrors).toEqual([]);
+});
+
+test('a dialog changes nothing if the rollout ended while it was open', async () => {
+  const settings = await startCanary('cart');
+  const { page } = await uiFixture().open('services/cart');
+  await button(page, 'Pause').click();
+  await updateRollout(uiFixture().client, 'cart', (rollout) => {
+    return { ...rollout, state: 'done', split: { ...rollout.split, weight: 100 } };
+  });
+  const finished = await settings();
+  await page.getByText('Rollout done').waitFor();
+  await submitDialog(page);
+  await page.getByRole('alert').getByText('changed after this dialog opened').waitFor();
+  expect(await settings()).toEqual(finished);
+  await expectAccessible(page);
+  await page.getByRole('button', { name: 'Cancel' }).click();
+  expect(await button(page, 'Pause').count()).toBe(0);
+});
+
+test('setting a weight ends the rollout and keeps users on their version', async () => {
+  const settings = await startCanary('shop');
+  const split = parseSplit(await settings());
+  const { page } = await uiFixture().open('services/shop');
+  await page.getByLabel('Weight of the new version').fill('101');
+  await button(page, 'Set weight').click();
+  expect(await page.getByRole('dialog').count()).toBe(0);
+  await page.getByLabel('Weight of the new version').fill('12.5');
+  await confirm(page, 'Set weight');
+  await page.getByRole('heading', { name: 'Traffic split' }).waitFor();
+  expect(parseSplit(await settings())).toEqual({ ...split, weight: 12.5 });
+  expect(parseRollout(await settings())).toBeUndefined();
+});
+
+test('the settings form rejects invalid values, and saves its edits without losing a concurrent change', async () => {
+  const { client, open } = uiFixture();
+  const initial = { policy: '', minimumHealthy: 0, fields: { expected: '3', 'x-team': 'a' } };
+  await client.admin.setService('mail', initial);
+  const { page, browserErrors } = await open('services/mail?tab=settings');
+  await page.getByLabel('policy').selectOption('round-robin');
+  await page.getByLabel('expected').fill('');
+  await page.getByText('Retries', { exact: true }).click();
+  await page.getByLabel('retry.maxAttempts').fill('11');
+  await page.getByRole('alert').getByText('retry.maxAttempts').waitFor();
+  expect(await button(page, 'Review and save').isDisabled()).toBe(true);
+  await expectAccessible(page);
+  await page.getByLabel('retry.maxAttempts').fill('2');
+  await client.admin.setService('mail', { ...initial, minimumHealthy: 40 });
+  await expect
+    .poll(() => page.getByLabel('minimumHealthy').inputValue(), { timeout: 30_000 })
+    .toBe('40');
+  await confirm(page, 'Review and save');
+  const { policy, minimumHealthy, fields } = await readSettings(client, 'mail');
+  expect([policy, minimumHealthy]).toEqual(['round-robin', 40]);
+  expect(fields).toEqual({ 'x-team': 'a', 'retry.maxAttempts': '2' });
+  expect(browserErrors).toEqual([]);
+});
