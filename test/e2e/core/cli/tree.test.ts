@@ -193,13 +193,16 @@ describe('tree commands: node kinds', () => {
 });
 
 describe('tree commands: value history', () => {
+  it('a typo that is corrected at once stays in the history', async () => {
+    for (const value of ['1OO', '100']) await outputLines('set', '/typo', value, '--create');
+    expect((await outputLines('history', '/typo')).join('\n')).toContain('1OO');
+  });
+
   it('earlier values of a node can be listed with actor and reason, diffed, restored and purged', async () => {
     const path = '/settings/limits';
     const set = (...args: string[]) => outputLines('set', path, ...args);
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());
-    // Use a second client for the overwrite. The old value is then added to the node's history
-    // immediately, so the test does not have to wait.
     await set('{\n"rps": 1\n}', '--create', '--reason', 'first guess');
     const written = await client.set(path, '{\n"rps": 2\n}');
     const readHistory = async () => JSON.parse((await runTree('history', path, '-o', 'json')).out);
