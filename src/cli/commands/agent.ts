@@ -75,7 +75,7 @@ export function addAgent(program: Command): void {
     .addOption(new Option('--log-level <level>', 'log level').choices(levels).default('info'))
     .action((flags: AgentFlags) => start(command, flags))
     .examples([
-      ['--services /etc/rollcall/services', 'register the services of this host'],
+      ['--services /etc/rollcall-agent/services', 'register the services of this host'],
       ['--consul-port off --dns-port off', 'run without the Consul API and DNS'],
     ])
     .addHelpText('after', AGENT_HELP);
