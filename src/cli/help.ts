@@ -70,6 +70,14 @@ export function getVisibleOptions(command: Command): Option[] {
   return [...listOptions, ...ownOptions];
 }
 
+/**
+ * Returns the command line that prints a command's help. The top-level one does not use `--help`,
+ * because `npx --no rollcall` takes any flag before the command name as its own.
+ */
+export function formatHelpCommand(command: Command): string {
+  return `${getCommandPath(command)} ${command.parent === null ? 'help' : '--help'}`;
+}
+
 export function resolveSubcommand(parent: Command, name: string): Command {
   const matchedCommand = parent.commands.find((subcommand) => subcommand.name() === name);
   if (matchedCommand !== undefined) return matchedCommand;
@@ -78,10 +86,9 @@ export function resolveSubcommand(parent: Command, name: string): Command {
     .visibleCommands(parent)
     .map((subcommand) => subcommand.name());
   const suggestion = formatDidYouMean(findSimilarNames(name, names));
-  const parentName = parent.parent === null ? 'rollcall' : `rollcall ${parent.name()}`;
   throw new UsageError(
     `unknown command '${name}'${suggestion}`,
-    `run \`${parentName} --help --all\``,
+    `run \`${formatHelpCommand(parent)} ${ALL_FLAG}\``,
   );
 }
 
@@ -104,7 +111,7 @@ function resolveOption(command: Command, word: string): Option {
   const suggestion = formatDidYouMean(findSimilarNames(flag, names));
   throw new UsageError(
     `unknown option '${flag}'${suggestion}`,
-    `run \`${getCommandPath(command)} --help\``,
+    `run \`${formatHelpCommand(command)}\``,
   );
 }
 
@@ -169,7 +176,7 @@ export class ShortHelp extends Help {
     const text = super.formatHelp(command, helper);
     return hiddenSummary === ''
       ? text
-      : `${text}\n${hiddenSummary}: ${getCommandPath(command)} --help --all\n`;
+      : `${text}\n${hiddenSummary}: ${formatHelpCommand(command)} ${ALL_FLAG}\n`;
   }
 }
 

@@ -11,7 +11,7 @@ import { Command } from './command-helpers.js';
 import {
   ALL_FLAG,
   findCommandIndex,
-  getCommandPath,
+  formatHelpCommand,
   getVisibleOptions,
   ShortHelp,
 } from './help.js';
@@ -139,7 +139,7 @@ export async function createProgram(
 
 /** Makes a usage error in this command or any subcommand point to that command's `--help`. */
 function addHelpHint(command: Command): void {
-  command.showHelpAfterError(`  hint: run \`${getCommandPath(command)} --help\``);
+  command.showHelpAfterError(`  hint: run \`${formatHelpCommand(command)}\``);
   for (const subcommand of command.commands) addHelpHint(subcommand);
 }
 

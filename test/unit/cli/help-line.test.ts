@@ -45,11 +45,11 @@ describe('help requests', () => {
     expect(validateHelpRequest(line)).not.toThrow();
   });
 
-  it('the default help lists only common commands and options, and points to --help --all for the rest', async () => {
+  it('the default help lists only common commands and options, and points to the full help for the rest', async () => {
     const shortHelp = program.helpInformation();
     for (const name of ['register', 'split', 'rollout']) expect(shortHelp).toContain(`  ${name} `);
     expect(shortHelp).not.toContain('deregister [options]');
-    expect(shortHelp).toMatch(/\d+ .*\d+ .*rollcall --help --all/);
+    expect(shortHelp).toMatch(/\d+ .*\d+ .*rollcall help --all/);
     const register = program.commands.find((command) => command.name() === 'register')!;
     expect(register.helpInformation()).toMatch(/\d+ .*rollcall register --help --all/);
     const fullHelpProgram = await createProgram(['--help', '--all']);

@@ -251,6 +251,13 @@ test('a member accepts the multi-machine serve command from the clustering guide
   expect((await member.ended).code).toBe(0);
 });
 
+test('the command that the short help suggests prints the full help through npx', async () => {
+  const npx = async (line: string) =>
+    (await run('npx', ['--no', ...line.split(' ')], { cwd: ROOT })).stdout;
+  const [, suggested] = /more options: (.*)/.exec(await npx('rollcall help'))!;
+  expect(await npx(suggested!)).toContain('deregister [options]');
+});
+
 test('node_modules/.bin/rollcall reports the same version as the built CLI', async () => {
   const linked = join(ROOT, 'node_modules', '.bin', 'rollcall');
   const { stdout } = await run(linked, ['--version']);
