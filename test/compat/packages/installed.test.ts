@@ -5,7 +5,15 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -132,6 +140,13 @@ test('rollcall-client installs no server-only dependency and no native addon', a
     '*.node',
   ]);
   expect(stdout).toBe('');
+});
+
+test('the rollcall-client README installs the tarball of the release, not a package from the registry', () => {
+  const readme = join(clientOnlyProject, 'node_modules', 'rollcall-client', 'README.md');
+  const installs = [...readFileSync(readme, 'utf8').matchAll(/npm install (\S+)/g)];
+  const tarball = readdirSync(dir).find((name) => name.startsWith('rollcall-client-'));
+  expect(installs.map(([, target]) => target)).toEqual([`../rollcall/release/${tarball}`]);
 });
 
 test("the rollcall-client README's server registers, its caller finds it, and it exits on SIGTERM", async () => {
