@@ -77,18 +77,26 @@ function computeChecksums(outDir) {
   return lines.join('');
 }
 
+/** Prints the step that is about to start, and the time since the script started. */
+function reportStep(description) {
+  process.stdout.write(`[${process.uptime().toFixed(0).padStart(3)} s] ${description}\n`);
+}
+
 async function release(outDir) {
   prepareOutputDir(outDir);
+  reportStep('packing the npm packages');
   const packages = packPackages(outDir);
   const otherNode = values['other-node'];
   for (const node of [process.execPath, ...(otherNode === undefined ? [] : [resolve(otherNode)])]) {
+    reportStep(`building the single executable from ${node}`);
     const skipReason = checkSeaPrerequisites(node);
     if (skipReason === undefined) await buildSingleExecutable(outDir, version, node);
     else process.stdout.write(`skipping the single executable: ${skipReason}\n`);
   }
   const imageSkipReason = checkImagePrerequisites();
-  if (imageSkipReason === undefined) await buildImageArchive(outDir, version);
+  if (imageSkipReason === undefined) await buildImageArchive(outDir, version, reportStep);
   else process.stdout.write(`skipping the container image: ${imageSkipReason}\n`);
+  reportStep('writing the release notes, the SBOM and the checksums');
   writeFileSync(join(outDir, 'NOTES.md'), buildReleaseNotes());
   writeFileSync(join(outDir, 'sbom.cdx.json'), generateSbom());
   writeFileSync(join(outDir, CHECKSUMS_FILE), computeChecksums(outDir));

@@ -43,13 +43,16 @@ export function checkImagePrerequisites() {
  * Writes the image archive and the Compose file to `folder`, which must already contain the packed
  * `rollcall` tarball.
  */
-export async function buildImageArchive(folder, version) {
+export async function buildImageArchive(folder, version, reportStep) {
   const work = mkdtempSync(join(tmpdir(), 'rollcall-image-'));
   try {
     run('cp', [join(folder, `rollcall-${version}.tgz`), work]);
     const dockerfile = join(DOCKER_DIR, 'Dockerfile');
+    reportStep('fetching Node.js for the container image');
     const node = ensureNodeInstalled('24');
+    reportStep('building the container image, which takes minutes; the packages are ready');
     const image = buildImage({ dockerfile, context: work, folder: work, node });
+    reportStep('compressing the container image');
     await writeArchive(image, { work, folder, version });
     writeFileSync(join(folder, 'compose.yaml'), buildMembersComposeFile(version));
   } finally {
