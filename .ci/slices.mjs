@@ -62,6 +62,9 @@ export const SLICES = {
   },
   'compat/node': {},
   'compat/packages': {},
+  'compat/production': {
+    debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
+  },
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
