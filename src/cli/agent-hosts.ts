@@ -1,10 +1,7 @@
-/**
- * Finds the hosts that run an agent, and their instances. An agent has one session for each
- * identity, and all of them carry its host name in their label.
- */
+/** Finds the hosts that run an agent, and their instances. */
 import type { Client, Instance, SessionSummary } from '../client/index.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
-import { parseAgentLabel } from '../model/session.js';
+import { groupAgentSessions } from '../model/hosts.js';
 import { Failure } from './errors.js';
 import { toInstanceNames } from './instance-actions.js';
 
@@ -42,13 +39,9 @@ export async function listHostInstances(client: Client, host: string): Promise<I
 }
 
 async function listAgentSessions(client: Client): Promise<Map<string, SessionSummary[]>> {
-  const sessionsByHost = new Map<string, SessionSummary[]>();
-  for await (const session of client.admin.sessions()) {
-    const host = parseAgentLabel(session.label);
-    if (host !== undefined)
-      sessionsByHost.set(host, [...(sessionsByHost.get(host) ?? []), session]);
-  }
-  return sessionsByHost;
+  const sessions: SessionSummary[] = [];
+  for await (const session of client.admin.sessions()) sessions.push(session);
+  return groupAgentSessions(sessions);
 }
 
 /** Returns a function that reads each service at most once. */

@@ -7,7 +7,7 @@
 import type { Client } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { count } from '../format/units.js';
-import { isHealthy } from '../model/instance.js';
+import { computeDrainImpact, type DrainImpact, leavesNoneUp } from '../model/drain-impact.js';
 import { Failure, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
 import { describeInstanceName, type InstanceName } from './option-parsers.js';
@@ -102,12 +102,7 @@ export async function runInstanceAction({
  * The impact of an operator action on one service: how many UP instances remain, and how many
  * clients subscribe to it. It is reported in the same form for `--dry-run` and for the real action.
  */
-interface Impact {
-  readonly service: string;
-  /** Number of healthy instances before the action. */
-  readonly up: number;
-  /** Number of healthy instances after the action. */
-  readonly remaining: number;
+interface Impact extends DrainImpact {
   readonly subscribers: number;
   /** How long it takes until all callers know that an instance is draining. */
   readonly drainWaitMs: number;
@@ -129,18 +124,7 @@ export async function computeImpact(
       client.instances(service),
       client.admin.service(service),
     ]);
-    const removedIds = new Set(
-      names.filter((name) => name.service === service).map(({ id }) => id),
-    );
-    const healthyInstances = instances.filter(isHealthy);
-    const remainingCount = healthyInstances.filter(({ id }) => !removedIds.has(id)).length;
-    impacts.push({
-      service,
-      up: healthyInstances.length,
-      remaining: remainingCount,
-      subscribers,
-      drainWaitMs,
-    });
+    impacts.push({ ...computeDrainImpact(service, instances, names), subscribers, drainWaitMs });
   }
   return impacts;
 }
@@ -156,7 +140,7 @@ export function describeImpact({ service, up, remaining, subscribers }: Impact):
  * NO_INSTANCE, so the operator must confirm with `--force`.
  */
 export function checkInstancesRemain(impacts: readonly Impact[], verb: string): void {
-  const emptiedService = impacts.find(({ up, remaining }) => up > 0 && remaining === 0);
+  const emptiedService = impacts.find(leavesNoneUp);
   if (emptiedService === undefined) return;
   const instancesText =
     emptiedService.up === 1

@@ -1,5 +1,6 @@
 /** `rollcall hosts`: lists the hosts that run an agent, with their instances. */
 import { describeAge } from '../../format/units.js';
+import { getHostState } from '../../model/hosts.js';
 import { getDisplayState, type Instance, isHealthy } from '../../model/instance.js';
 import { type AgentHost, listHosts } from '../agent-hosts.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -22,13 +23,6 @@ export function addHosts(program: Command): void {
       ['', 'all agents, with the state of their instances'],
       ['-o json | jq -r \'.[] | select(.state != "UP") | .host\'', 'hosts that need attention'],
     ]);
-}
-
-/** Summarizes the instances of a host. An agent without instances is UP. */
-function getHostState({ instances }: AgentHost): 'UP' | 'DRAINING' | 'DEGRADED' | 'DOWN' {
-  if (instances.every(isHealthy)) return 'UP';
-  if (instances.every(({ state }) => state === 'DRAINING')) return 'DRAINING';
-  return instances.some(isHealthy) ? 'DEGRADED' : 'DOWN';
 }
 
 function hostColumns(now: number): readonly Column<AgentHost>[] {
