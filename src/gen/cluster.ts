@@ -439,7 +439,7 @@ export interface Caller {
   readonly state: string;
   /** How long the client has been lagging, in milliseconds. */
   readonly behindMs: number;
-  /** The first few services that the client watches. */
+  /** The services that the client watches, at most 20. */
   readonly services: readonly string[];
   /** Number of service watches that the client has open. */
   readonly watches: number;

@@ -40,6 +40,9 @@ export interface CallerStatus
   readonly behindSinceMs: number | undefined;
 }
 
+/** Maximum number of watched services that are listed for one caller. */
+export const CALLER_SERVICES_MAX = 20;
+
 /** A client that watches services through this member. */
 export interface Caller {
   /** The name to display: the label, or else the authenticated identities, or else the address. */
@@ -57,7 +60,7 @@ export interface Caller {
   readonly label: string;
   readonly state: CallerState;
   readonly behindMs: number;
-  /** The first few services that it watches. */
+  /** The services that it watches, at most `CALLER_SERVICES_MAX`. */
   readonly services: readonly string[];
   /** The number of service watches on the connection. */
   readonly watches: number;

@@ -517,9 +517,12 @@ function describeRejectedUpdate({ name, rejectedUpdate }: api.Caller): string[] 
   return [printable(`${name} rejected a ${resourceType} update ${ago}: ${reason}`)];
 }
 
+const LISTED_SERVICES_MAX = 3;
+
 function describeWatched({ services, watches }: api.Caller): string {
-  const otherWatches = watches - services.length;
-  return [...services, ...(otherWatches > 0 ? [`and ${otherWatches} more`] : [])].join(', ');
+  const listed = services.slice(0, LISTED_SERVICES_MAX);
+  const otherWatches = watches - listed.length;
+  return [...listed, ...(otherWatches > 0 ? [`and ${otherWatches} more`] : [])].join(', ');
 }
 
 function toCallerJson(row: CallerRow): object {

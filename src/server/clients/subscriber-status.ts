@@ -7,19 +7,19 @@ import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import { resolveNamespaceRoot } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
-import type {
-  Caller,
-  CallerCounts,
-  CallerState,
-  CallerStatus,
-  CallersPage,
+import {
+  CALLER_SERVICES_MAX,
+  type Caller,
+  type CallerCounts,
+  type CallerState,
+  type CallerStatus,
+  type CallersPage,
 } from '../../model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
 import type { AttachOptions, Service } from '../member-api.js';
 import { getWatchedService, type WatchHub } from '../watches/watch-dispatcher.js';
 import type { ClientConnection } from './connection.js';
 
-const LISTED_SERVICES_MAX = 3;
 /**
  * Maximum number of watches to scan per connection. Some clients watch 100,000 nodes and no
  * service.
@@ -104,7 +104,7 @@ function findSubscribers(deps: SubscriberDeps, service: string, nowMs: number): 
         ...details,
         identities: principal.identities,
         session: NO_SESSION,
-        services: [...services].slice(0, LISTED_SERVICES_MAX),
+        services: [...services].slice(0, CALLER_SERVICES_MAX),
         watches: services.size,
       }),
     });
@@ -148,7 +148,7 @@ function describeConnection(connection: ClientConnection, { tree }: State) {
     session,
     label: tree.sessionInfo(session)?.label ?? connection.label,
     userAgent: '',
-    services: [...listWatchedServices(connection)].slice(0, LISTED_SERVICES_MAX),
+    services: [...listWatchedServices(connection)].slice(0, CALLER_SERVICES_MAX),
     watches: connection.instanceWatchCount,
   };
 }
