@@ -30,9 +30,9 @@ export function describeHealthFailures(health: Health): string[] {
 }
 
 /** Describes the most severe failure briefly, for a table. Empty if nothing fails. */
-export function summarizeHealth(health: Health): string {
+export function summarizeHealth(health: Health, max = SUMMARY_CHARACTERS_MAX): string {
   const [first = '', ...others] = describeHealthFailures(health);
-  const text = shorten(first, SUMMARY_CHARACTERS_MAX);
+  const text = shorten(first, max);
   return others.length === 0 ? text : `${text} (+${others.length} more)`;
 }
 

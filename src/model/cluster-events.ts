@@ -134,3 +134,12 @@ export interface RecentEvents {
   /** The events, oldest first. */
   readonly events: readonly (BulkChangeEvent | HealthChangeEvent | LeaderEvent)[];
 }
+
+/** Returns whether an instance timed out or disconnected, rather than being stopped on purpose. */
+export function isLoss({
+  reason,
+}: {
+  readonly reason: keyof typeof CHANGE_KIND_BY_REASON;
+}): boolean {
+  return CHANGE_KIND_BY_REASON[reason] === 'lost';
+}

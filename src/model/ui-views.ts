@@ -5,7 +5,10 @@
  */
 
 import type { CallTrend } from './call-stats.js';
-import type { Instance } from './instance.js';
+import type { DrainImpact } from './drain-impact.js';
+import type { HealthCheck } from './health-check.js';
+import type { HostState } from './hosts.js';
+import type { DisplayState, Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
 import type { ServiceSettings } from './settings.js';
 import type { CallerProtocol } from './subscribers.js';
@@ -20,6 +23,8 @@ export interface ViewMetadata {
   readonly namespace: string;
   /** The name of the member that serves this web UI view. */
   readonly member: string;
+  /** The Rollcall version of that member. */
+  readonly version: string;
   /** The names and web UI URLs of the other members. */
   readonly others: readonly { readonly name: string; readonly url: string }[];
   /** When the view was built, by the member's clock. */
@@ -81,6 +86,7 @@ export interface InstanceStateCounts {
  */
 export interface CallStatsSummary {
   readonly perSecond: number;
+  readonly requests: number;
   readonly failures: number;
   /** The fraction of requests that failed, from 0 to 1. */
   readonly failedShare: number;
@@ -237,11 +243,31 @@ export interface DepartedInstanceRow {
   /** A sentence that explains why the instance was deregistered, with a hint on what to do. */
   readonly text: string;
   readonly actor: string;
+  /** True if the instance timed out or disconnected, and false if it was stopped on purpose. */
+  readonly isLoss: boolean;
   /** True if the instance has registered again. */
   readonly hasReturned: boolean;
 }
 
-/** The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone` and `from`. */
+export interface CallerRow {
+  readonly name: string;
+  readonly protocol: CallerProtocol;
+  readonly userAgent: string;
+  readonly address: string;
+  /** True if the client's view of the service is out of date. */
+  readonly isBehind: boolean;
+  /** Why an xDS client rejected an update. Empty if it rejected none. */
+  readonly rejection: string;
+  /** The services that the client belongs to. Empty unless the query has `links=true`. */
+  readonly services: readonly string[];
+  /** The host, if the client is an agent. Otherwise empty. */
+  readonly host: string;
+}
+
+/**
+ * The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone`, `from` and
+ * `links=true`.
+ */
 export interface ServiceView extends WithViewMetadata {
   readonly service: ServiceRow;
   /** Present if the query has `graphs=true`. */
@@ -252,13 +278,9 @@ export interface ServiceView extends WithViewMetadata {
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
   readonly departures: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */
-  readonly callers: readonly {
-    readonly name: string;
-    readonly protocol: CallerProtocol;
-    readonly address: string;
-    /** True if the client's view of the service is out of date. */
-    readonly isBehind: boolean;
-  }[];
+  readonly callers: readonly CallerRow[];
+  /** The services that this service watches. Present only if the query has `links=true`. */
+  readonly dependencies?: { readonly services: readonly string[]; readonly isTruncated: boolean };
   /** Members that did not return call statistics. */
   readonly callsUnreachableMembers: readonly string[];
   /** Members that did not return their list of subscribers. */
@@ -269,6 +291,54 @@ export interface ServiceView extends WithViewMetadata {
   readonly settings: ServiceSettings & { readonly revision: number };
   /** The traffic split and its rollout, if the service has one. */
   readonly split?: SplitView;
+}
+
+export interface HostRow {
+  /** The host name of the agent, or else the address of the instances. */
+  readonly name: string;
+  readonly state: HostState;
+  readonly instances: number;
+  readonly up: number;
+  /** The first few of its services. */
+  readonly services: readonly string[];
+  readonly totalServices: number;
+  /** A short description of one failing check or of maintenance mode. Empty if there is none. */
+  readonly failure: string;
+  readonly agent?: {
+    readonly since: number;
+    /** The member that the agent is attached to. */
+    readonly member: string;
+    /** True if the agent closed its connection, so that its instances expire soon. */
+    readonly isDetached: boolean;
+  };
+}
+
+/** The host list. Query parameters: `find` (a host, address or service) and `from`. */
+export interface HostsView extends WithViewMetadata {
+  /** Up to 200 matching hosts, unhealthy ones first. */
+  readonly rows: readonly HostRow[];
+  readonly matching: number;
+  readonly all: number;
+  /** A sentence that says why agents are hidden from the viewer. Empty if they are visible. */
+  readonly accessNotice: string;
+}
+
+export interface HostInstanceRow
+  extends Pick<Instance, 'service' | 'id' | 'address' | 'port'>,
+    Pick<InstanceRow, 'override'> {
+  readonly state: DisplayState;
+  readonly checks: readonly Pick<HealthCheck, 'id' | 'status' | 'output'>[];
+  /** A description of maintenance mode. Empty if the instance is not in it. */
+  readonly maintenance: string;
+}
+
+/** The view of one host. Query parameters: `name`, and `by=address` for a host without an agent. */
+export interface HostView extends WithViewMetadata, Pick<HostsView, 'accessNotice'> {
+  readonly host: HostRow;
+  /** Up to 200 instances, unhealthy ones first. */
+  readonly instances: readonly HostInstanceRow[];
+  /** The impact on each service of draining the host's instances that are not drained yet. */
+  readonly drainImpacts: readonly DrainImpact[];
 }
 
 export interface ValueVersion {
@@ -387,6 +457,8 @@ export interface Views {
   readonly overview: OverviewView;
   readonly services: ServicesView;
   readonly service: ServiceView;
+  readonly hosts: HostsView;
+  readonly host: HostView;
   readonly tree: TreeView;
   readonly events: EventsView;
   readonly cluster: ClusterView;

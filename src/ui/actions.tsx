@@ -13,7 +13,7 @@ import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
 import { frame } from './view-feed.js';
 
-const OVERRIDE_DURATIONS = [
+export const OVERRIDE_DURATIONS = [
   ['1h', '1 hour'],
   ['10m', '10 minutes'],
   ['8h', '8 hours'],
@@ -28,11 +28,11 @@ const DURATIONS_MS: Readonly<Record<string, number>> = {
   '24h': 86_400_000,
 };
 
-const clusterName = () => frame.value?.cluster ?? '';
-const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
+export const clusterName = () => frame.value?.cluster ?? '';
+export const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
   apiPath(['services', service, 'instances', id, ...subPath]);
 
-function formatUntil(choice: string): string {
+export function formatUntil(choice: string): string {
   const durationMs = DURATIONS_MS[choice];
   if (durationMs === undefined) return '';
   const now = memberClock.peek();
@@ -84,20 +84,25 @@ export function confirmDrain(service: ServiceRow, instances: readonly InstanceRo
 
 const toastKey = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;
 
+export function drainInstance(
+  service: string,
+  id: string,
+  { reason, choice }: DialogInputs,
+): Promise<void> {
+  const body = { action: 'drain', reason, ...(choice === '' ? {} : { for: choice }) };
+  return sendJson('PUT', instanceApiPath(service, id, 'override'), body);
+}
+
 async function drain(
   service: string,
   ids: readonly string[],
   inputs: DialogInputs,
 ): Promise<Toast> {
-  const { reason, choice } = inputs;
-  for (const id of ids) {
-    const body = { action: 'drain', reason, ...(choice === '' ? {} : { for: choice }) };
-    await sendJson('PUT', instanceApiPath(service, id, 'override'), body);
-  }
+  for (const id of ids) await drainInstance(service, id, inputs);
   const subject =
     ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances of ${service}`;
   return {
-    text: `${subject} ${ids.length === 1 ? 'is' : 'are'} drained${formatUntil(choice)}.`,
+    text: `${subject} ${ids.length === 1 ? 'is' : 'are'} drained${formatUntil(inputs.choice)}.`,
     dedupeKey: toastKey(service, ids),
     action: { text: 'Undo', onClick: () => void undrain(service, ids) },
   };

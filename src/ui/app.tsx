@@ -8,7 +8,7 @@ import { ErrorBanners } from './error-banners.js';
 import { EventsPage } from './events-page.js';
 import { lazy } from './lazy.js';
 import { issueCount, OverviewPage } from './overview-page.js';
-import { currentRoute, type Page } from './router.js';
+import { buildHref, currentRoute, type Page } from './router.js';
 import { SearchPage } from './search-page.js';
 import { ServicesPage } from './service-list-page.js';
 import { SignIn } from './sign-in.js';
@@ -17,12 +17,17 @@ import { Tabs, TopBar } from './top-bar.js';
 import { canAct, frame, isLive, viewError } from './view-feed.js';
 
 const ClusterPage = lazy(async () => (await import('./cluster-page.js')).ClusterPage);
+const DocsPage = lazy(async () => (await import('./docs-page.js')).DocsPage);
+const HostPage = lazy(async () => (await import('./host-page.js')).HostPage);
+const HostsPage = lazy(async () => (await import('./host-list-page.js')).HostsPage);
 const ServicePage = lazy(async () => (await import('./service-detail-page.js')).ServicePage);
 const TreePage = lazy(async () => (await import('./node-browser-page.js')).TreePage);
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',
   services: 'Services',
+  hosts: 'Hosts',
+  docs: 'Documentation',
   tree: 'Tree',
   events: 'Events',
   cluster: 'Cluster',
@@ -59,6 +64,9 @@ export function App() {
       <main id="main" tabIndex={-1} class={staleClass} data-can-act={canAct.value}>
         {mustSignIn ? <SignIn /> : <Contents />}
       </main>
+      <footer>
+        Rollcall {frame.value?.version} · <a href={buildHref('docs')}>Documentation</a>
+      </footer>
       <Tabs isBottom />
       <ToastList />
       <ActiveConfirmDialog />
@@ -81,6 +89,9 @@ function Contents() {
   if (page === 'services' && names.length > 0)
     return <ServicePage key={names[0]} name={names[0]!} />;
   if (page === 'services') return <ServicesPage />;
+  if (page === 'hosts' && names.length > 0) return <HostPage name={names[0]!} />;
+  if (page === 'hosts') return <HostsPage />;
+  if (page === 'docs') return <DocsPage />;
   if (page === 'tree') return <TreePage />;
   if (page === 'events') return <EventsPage />;
   if (page === 'cluster') return <ClusterPage />;

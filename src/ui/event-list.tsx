@@ -13,7 +13,7 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   undrain: 'up',
   start: 'up',
   lost: 'gone',
-  left: 'down',
+  left: 'stopped',
   deregister: 'gone',
   revoke: 'gone',
   delete: 'gone',

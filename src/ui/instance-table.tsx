@@ -10,27 +10,21 @@ import type {
   ServiceView,
 } from '../model/ui-views.js';
 import { confirmDeregister, confirmDrain, undrain } from './actions.js';
-import { formatActor } from './actor-name.js';
 import { Command, formatCommand } from './cli-command.js';
 import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy-button.js';
-import { isHealthyRow } from './health-display.js';
+import { ERROR_RATE_THRESHOLD, isHealthyRow } from './health-display.js';
+import { InstanceState, OverrideNote } from './instance-state.js';
 import { formatInteger, formatPercent } from './number-format.js';
 import { buildHref, currentRoute, updateQuery } from './router.js';
 import { type StableRow, useStableList } from './stable-list.js';
-import { Icon, type IconName } from './status-icons.js';
+import { Icon } from './status-icons.js';
 import { Age, Moment } from './time-display.js';
 import type { Listing } from './view-feed.js';
+import './instance-table.css';
 
 /** The IDs of the instances selected to be drained together. */
 export const selectedIds = signal<ReadonlySet<string>>(new Set());
-
-const ICON_BY_STATE: Readonly<Record<InstanceRow['state'], IconName>> = {
-  UP: 'up',
-  STARTING: 'starting',
-  DRAINING: 'draining',
-  DOWN: 'down',
-};
 
 export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
   const tableRef = useRef<HTMLTableElement>(null);
@@ -43,6 +37,22 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
   if (rows.length === 0 && departures.length === 0) return null;
   const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
   const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
+  const renderDepartures = (isLoss: boolean) => {
+    const matching = departures.filter((departure) => departure.isLoss === isLoss);
+    if (isFiltered || group !== '' || matching.length === 0) return null;
+    return (
+      <tbody>
+        {matching.map((departure) => (
+          <DepartedRow
+            key={`${departure.id} ${departure.time}`}
+            departures={departure}
+            view={view}
+            hasCalls={hasCalls}
+          />
+        ))}
+      </tbody>
+    );
+  };
   return (
     <>
       {updateNotice}
@@ -53,8 +63,13 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
             <th>Instance</th>
             <th class="wide">Address</th>
             <th class="wide">Zone</th>
-            <th class="wide">Version</th>
+            <th class="wide">Tags</th>
             <th class="wide">Registered</th>
+            {hasCalls && (
+              <th class="wide number" title="In the last one to two minutes">
+                Requests
+              </th>
+            )}
             {hasCalls && <th class="wide number">Failed</th>}
             {hasCalls && <th class="wide number">p99</th>}
             <th>
@@ -62,23 +77,12 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
             </th>
           </tr>
         </thead>
-        {!isFiltered && group === '' && departures.length > 0 && (
-          <tbody>
-            {departures.map((departure) => (
-              <DepartedRow
-                key={`${departure.id} ${departure.time}`}
-                departures={departure}
-                view={view}
-                hasCalls={hasCalls}
-              />
-            ))}
-          </tbody>
-        )}
+        {renderDepartures(true)}
         {[...groups].map(([name, groupRows]) => (
           <tbody key={name}>
             {group !== '' && (
               <tr class="group">
-                <th colSpan={9} scope="rowgroup">
+                <th colSpan={10} scope="rowgroup">
                   {group === 'address' ? 'host' : group} {name || 'not set'}{' '}
                   <span class="faint">{formatGroupSummary(groupRows)}</span>
                   {view.frame.may.operate && <DrainGroup view={view} rows={groupRows} />}
@@ -96,6 +100,7 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
             ))}
           </tbody>
         ))}
+        {renderDepartures(false)}
       </table>
     </>
   );
@@ -164,18 +169,18 @@ function DepartedRow({
   view,
   hasCalls,
 }: RowContext & { readonly departures: DepartedInstanceRow }) {
-  const { id, address, port, time, reason } = departures;
+  const { id, address, port, time, reason, isLoss } = departures;
   return (
     <tr class="gone">
       <td>
-        <Icon name="gone" />
-        gone
+        <Icon name={isLoss ? 'gone' : 'stopped'} />
+        {isLoss ? 'lost' : 'left'}
       </td>
       <th scope="row">
         <bdi>{id}</bdi>
       </th>
       <td class="wide code">{`${address}:${port}`}</td>
-      <td colSpan={hasCalls ? 5 : 3} class="wide">
+      <td colSpan={hasCalls ? 6 : 3} class="wide">
         {reason} <Moment at={time} />
       </td>
       <td class="actions">
@@ -189,14 +194,20 @@ function DepartedRow({
 }
 
 function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
-  const { id, state, isSuspect, address, port, zone, version, joined, calls } = row;
+  const { id, state, isSuspect, address, port, zone, tags, joined, calls } = row;
   const isOpen = currentRoute.value.query.open === id;
   return (
     <>
       <tr class={isRemoved ? 'gone' : `is-${state}`}>
         <td>
-          <Icon name={isRemoved ? 'gone' : isSuspect ? 'suspect' : ICON_BY_STATE[state]} />
-          {isRemoved ? 'gone' : isSuspect ? 'SUSPECT' : state}
+          {isRemoved ? (
+            <>
+              <Icon name="stopped" />
+              gone
+            </>
+          ) : (
+            <InstanceState state={isSuspect ? 'SUSPECT' : state} />
+          )}
         </td>
         <th scope="row">
           <button
@@ -217,17 +228,18 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
         </th>
         <td class="wide code">{`${address}:${port}`}</td>
         <td class="wide">{zone}</td>
-        <td class="wide">{version}</td>
+        <td class="wide">
+          <Tags tags={tags} />
+        </td>
         <td class="wide faint">
           <Age of={joined} key={joined} /> ago
         </td>
-        {hasCalls && <td class="wide number">{calls && formatPercent(calls.failedShare)}</td>}
-        {hasCalls && <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>}
+        {hasCalls && <CallCells calls={calls} />}
         <td class="actions">{!isRemoved && <RowActions row={row} view={view} />}</td>
       </tr>
       {isOpen && (
         <tr class="opened">
-          <td colSpan={9}>
+          <td colSpan={10}>
             <InstanceDetails row={row} view={view} />
           </td>
         </tr>
@@ -236,19 +248,36 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
   );
 }
 
-/** Shows who set an instance's override, why, and until when. */
-function OverrideNote({ override }: { readonly override: NonNullable<InstanceRow['override']> }) {
-  const { action, actor, reason, until } = override;
+const LISTED_TAGS_MAX = 3;
+
+/** Shows the version and the first few other tags. The row's details show all of them. */
+function Tags({ tags }: Pick<InstanceRow, 'tags'>) {
+  const entries = Object.entries(tags).sort(
+    ([a], [b]) => Number(b === 'version') - Number(a === 'version'),
+  );
+  const hiddenCount = entries.length - LISTED_TAGS_MAX;
   return (
-    <p class="override-note">
-      {action === 'drain' ? 'drained' : 'blocked'} by {formatActor(actor)}
-      {reason && <>: “{reason}”</>}
-      {until > 0 && (
-        <>
-          , until <Moment at={until} key={until} />
-        </>
-      )}
-    </p>
+    <ul class="tags">
+      {entries.slice(0, LISTED_TAGS_MAX).map(([name, value]) => (
+        <li key={name}>
+          <bdi>{value === '' ? name : `${name}=${value}`}</bdi>
+        </li>
+      ))}
+      {hiddenCount > 0 && <li>+{hiddenCount}</li>}
+    </ul>
+  );
+}
+
+function CallCells({ calls }: { readonly calls: InstanceRow['calls'] }) {
+  const isFailing = calls !== undefined && calls.failedShare >= ERROR_RATE_THRESHOLD;
+  return (
+    <>
+      <td class="wide number">{calls && formatInteger(calls.requests)}</td>
+      <td class={`wide number ${isFailing ? 'bad' : ''}`}>
+        {calls && formatPercent(calls.failedShare)}
+      </td>
+      <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>
+    </>
   );
 }
 

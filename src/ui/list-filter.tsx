@@ -1,6 +1,7 @@
-/** Controls that filter and sort a list. Their state is stored in the URL's query parameters. */
+/** Controls that filter, sort and page a list. Their state is in the URL's query parameters. */
 import { type Choices, Select } from './form-controls.js';
-import { currentRoute, updateQuery } from './router.js';
+import { formatInteger } from './number-format.js';
+import { buildHref, currentRoute, updateQuery } from './router.js';
 import { Icon } from './status-icons.js';
 
 /** Sets a query parameter and resets the list to its first page. */
@@ -27,4 +28,25 @@ type QuerySelectProps = Choices & { readonly name: string };
 export function QuerySelect({ name, ...choices }: QuerySelectProps) {
   const value = currentRoute.value.query[name] ?? '';
   return <Select {...choices} value={value} onSelect={(option) => setListParam(name, option)} />;
+}
+
+const PAGE_ROWS = 200;
+
+/** Links to the previous and the next page. `rows` is the number of rows on this page. */
+export function Pager({ rows, matching }: { readonly rows: number; readonly matching: number }) {
+  const { page, names, query } = currentRoute.value;
+  const start = Number(query.from ?? 0);
+  const end = start + rows;
+  if (start === 0 && end >= matching) return null;
+  const toHref = (from: number) =>
+    buildHref(page, names, { ...query, from: from > 0 ? `${from}` : '' });
+  return (
+    <p class="pages">
+      {start > 0 && <a href={toHref(start - PAGE_ROWS)}>Previous</a>}
+      <span>
+        {formatInteger(start + 1)} to {formatInteger(end)} of {formatInteger(matching)}
+      </span>
+      {end < matching && <a href={toHref(end)}>Next</a>}
+    </p>
+  );
 }

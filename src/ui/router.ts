@@ -5,7 +5,16 @@
  */
 import { computed, signal } from '@preact/signals';
 
-const PAGES = ['overview', 'services', 'tree', 'events', 'cluster', 'find'] as const;
+const PAGES = [
+  'overview',
+  'services',
+  'hosts',
+  'tree',
+  'events',
+  'cluster',
+  'find',
+  'docs',
+] as const;
 export type Page = (typeof PAGES)[number];
 
 export interface Route {

@@ -2,6 +2,7 @@
 import type { DepartedInstanceRow, InstanceRow, ServiceView } from '../model/ui-views.js';
 import { confirmDrain } from './actions.js';
 import { formatActor } from './actor-name.js';
+import { CallersTab } from './callers-tab.js';
 import { Command, formatCommand } from './cli-command.js';
 import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy-button.js';
@@ -22,7 +23,17 @@ const SettingsForm = lazy(async () => (await import('./settings-form.js')).Setti
 
 export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
-  const query = { name, find, state, tag, zone, from, graphs: tab === 'graphs' ? 'true' : '' };
+  const links = tab === 'callers' ? 'true' : '';
+  const query = {
+    name,
+    find,
+    state,
+    tag,
+    zone,
+    from,
+    links,
+    graphs: tab === 'graphs' ? 'true' : '',
+  };
   const { view, isPrevious } = useView('service', query, name);
   if (view === undefined) return <Loading />;
   const { service, departures, callers } = view;
@@ -201,10 +212,12 @@ function groupDepartures(
 }
 
 function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[] }) {
-  const [{ time, reason, text, actor, hasReturned }] = rows as readonly [DepartedInstanceRow];
+  const [{ time, reason, text, actor, isLoss, hasReturned }] = rows as readonly [
+    DepartedInstanceRow,
+  ];
   return (
     <li>
-      <Icon name={hasReturned ? 'up' : 'gone'} />
+      <Icon name={hasReturned ? 'up' : isLoss ? 'gone' : 'stopped'} />
       <div>
         {rows.map(({ id, address, port }) => (
           <h3 key={id}>
@@ -223,46 +236,5 @@ function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[
         </p>
       </div>
     </li>
-  );
-}
-
-function CallersTab({ view }: { readonly view: ServiceView }) {
-  const { unreachableMembers, service, callers } = view;
-  return (
-    <>
-      {unreachableMembers.length > 0 && (
-        <p class="error">
-          <Icon name="risk" />
-          {unreachableMembers.join(', ')} did not respond: there may be more callers.
-        </p>
-      )}
-      {callers.length === 0 ? (
-        <p class="empty">
-          <b>No client is watching {service.name}.</b> Clients that poll, or use DNS or a proxy, are
-          not listed here.
-        </p>
-      ) : (
-        <table>
-          <thead>
-            <tr>
-              <th>Caller</th>
-              <th>Address</th>
-              <th class="wide">Instance list</th>
-            </tr>
-          </thead>
-          <tbody>
-            {callers.map(({ name, address, isBehind }) => (
-              <tr key={`${name} ${address}`}>
-                <th scope="row">
-                  <bdi>{name || 'unnamed'}</bdi>
-                </th>
-                <td class="code">{address}</td>
-                <td class="wide faint">{isBehind ? 'lagging (slow client)' : 'current'}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      )}
-    </>
   );
 }

@@ -7,7 +7,7 @@ import { useRef } from 'preact/hooks';
 import { describeLatency } from '../format/units.js';
 import type { ServiceRow, ServicesView } from '../model/ui-views.js';
 import { ERROR_RATE_THRESHOLD, formatHealth, getHealthLevel } from './health-display.js';
-import { Filter, QuerySelect } from './list-filter.js';
+import { Filter, Pager, QuerySelect } from './list-filter.js';
 import { formatInteger, formatPercent, formatRate } from './number-format.js';
 import { Loading } from './overview-page.js';
 import { buildHref, currentRoute, updateQuery } from './router.js';
@@ -102,8 +102,6 @@ function ServiceTable({
 }: Listing<ServicesView> & { readonly subject: string }) {
   const tableRef = useRef<HTMLTableElement>(null);
   const { rows, updateNotice } = useStableList(tableRef, view.rows, ({ name }) => name, subject);
-  const pageOffset = Number(currentRoute.value.query.from ?? 0);
-  const pageEnd = pageOffset + view.rows.length;
   const hasCalls = view.rows.some(({ calls, trend }) => (calls ?? trend) !== undefined);
   return (
     <>
@@ -133,31 +131,7 @@ function ServiceTable({
         </tbody>
       </table>
       {hasCalls && view.gap && <StatsGapNotice gap={view.gap} />}
-      {(pageOffset > 0 || pageEnd < view.matching) && (
-        <p class="pages">
-          {pageOffset > 0 && (
-            <a
-              href={buildHref('services', [], {
-                ...currentRoute.value.query,
-                from: pageOffset > 200 ? `${pageOffset - 200}` : '',
-              })}
-            >
-              Previous
-            </a>
-          )}
-          <span>
-            {formatInteger(pageOffset + 1)} to {formatInteger(pageEnd)} of{' '}
-            {formatInteger(view.matching)}
-          </span>
-          {pageEnd < view.matching && (
-            <a
-              href={buildHref('services', [], { ...currentRoute.value.query, from: `${pageEnd}` })}
-            >
-              Next
-            </a>
-          )}
-        </p>
-      )}
+      <Pager rows={view.rows.length} matching={view.matching} />
     </>
   );
 }

@@ -13,9 +13,10 @@ import { Icon } from './status-icons.js';
 import { formatTimeOfDay, localZone, setZone, type Zone, zone } from './time-format.js';
 import { frame, isLive, lastContactTime, retryNow, viewError } from './view-feed.js';
 
-const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
+const TABS: readonly (readonly [Exclude<Page, 'find' | 'docs'>, string])[] = [
   ['overview', 'Overview'],
   ['services', 'Services'],
+  ['hosts', 'Hosts'],
   ['tree', 'Tree'],
   ['events', 'Events'],
   ['cluster', 'Cluster'],

@@ -4,7 +4,7 @@
  */
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../catalog/service-health.js';
 import type { Departure } from '../../model/audit-records.js';
-import { CHANGE_KIND_BY_REASON } from '../../model/cluster-events.js';
+import { isLoss } from '../../model/cluster-events.js';
 import type { Revision } from '../../model/id-types.js';
 
 /** The currently registered instances with their create revisions, by instance ID. */
@@ -63,10 +63,6 @@ export class InstanceLosses {
       },
     };
   }
-}
-
-function isLoss({ reason }: Departure): boolean {
-  return CHANGE_KIND_BY_REASON[reason] === 'lost';
 }
 
 /** Counts the instances that joined after a revision, excluding those that only re-registered. */

@@ -7,6 +7,7 @@ import { describeHealthReason } from '../../../src/format/service-health.js';
 import type {
   CallStatsSummary,
   EventRow,
+  HostRow,
   InstanceRow,
   InstanceStateCounts,
   ServiceRow,
@@ -31,6 +32,7 @@ function makeViewMetadata({ time }: Scene): ViewMetadata {
     clusterId: 'k3f9',
     namespace: 'default',
     member: 'r2',
+    version: '0.1.0',
     time,
     others: [
       { name: 'r1', url: 'http://10.0.0.1:8657/ui/' },
@@ -47,6 +49,7 @@ function makeViewMetadata({ time }: Scene): ViewMetadata {
 function makeCallStats(perSecond: number, failures = 0): CallStatsSummary {
   return {
     perSecond,
+    requests: Math.round(perSecond * 60),
     failures,
     failedShare: failures / (perSecond * 60),
     medianMs: 4,
@@ -160,7 +163,7 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
       zone: 'abc'[i % 3]!,
       version: i % 4 === 3 ? '7.1.0' : '7.0.2',
       weight: 1,
-      tags: { team: 'shop', commit: '4be1a72' },
+      tags: { team: 'shop', commit: '4be1a72', version: i % 4 === 3 ? '7.1.0' : '7.0.2' },
       joined: time - 2 * DAY,
       session: 4_012 + i,
       ...(isDrained
@@ -177,6 +180,16 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
     } as InstanceRow;
   });
 }
+
+const SAMPLE_HOST: HostRow = {
+  name: 'host1',
+  state: 'UP',
+  instances: 0,
+  up: 0,
+  services: [],
+  totalServices: 0,
+  failure: '',
+};
 
 const SAMPLE_LIMITS_JSON =
   '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
@@ -261,6 +274,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
             time: time - 7 * MINUTE,
             reason: 'disconnected',
             actor: '',
+            isLoss: true,
             hasReturned: false,
             text: 'Its connection closed and it did not reconnect within its grace period of 5s.',
           }))
@@ -270,11 +284,23 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         name: caller,
         address: `10.0.1.${i + 1}`,
         isBehind: i === 2,
+        userAgent: '',
+        rejection: '',
+        services: [caller],
+        host: '',
       })),
       callsUnreachableMembers: [],
       unreachableMembers: [],
       accessNotice: '',
       settings: { policy: 'p2c', minimumHealthy: 0, fields: { expected: '12' }, revision: 7 },
+    },
+    hosts: { frame: viewMetadata, rows: [SAMPLE_HOST], matching: 1, all: 1, accessNotice: '' },
+    host: {
+      frame: viewMetadata,
+      host: SAMPLE_HOST,
+      instances: [],
+      drainImpacts: [],
+      accessNotice: '',
     },
     tree: {
       frame: viewMetadata,

@@ -86,7 +86,7 @@ function toCallStats(
   const { requests, failures, medianMs, p99Ms, maxMs, callers } = row;
   const perSecond = (requests * 1_000) / windowMs;
   const failedShare = requests === 0 ? 0 : failures / requests;
-  return { perSecond, failures, failedShare, medianMs, p99Ms, maxMs, callers };
+  return { perSecond, requests, failures, failedShare, medianMs, p99Ms, maxMs, callers };
 }
 
 /**

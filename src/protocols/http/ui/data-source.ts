@@ -13,7 +13,7 @@ import {
 } from '../../../api/member-fanout.js';
 import { checkPermission, MEMBER_OPERATIONS } from '../../../api/member-operations.js';
 import { createMemberNameLookup, expectQueryResult } from '../../../api/operation.js';
-import type { ServiceState } from '../../../catalog/catalog-reader.js';
+import type { CatalogState, ServiceState } from '../../../catalog/catalog-reader.js';
 import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
@@ -93,6 +93,12 @@ export class ViewDataSource {
       after: -1,
       waitMs: 0,
     });
+  }
+
+  /** Returns the instances of all services that the user may read, like `getServiceState`. */
+  getCatalog(): Promise<CatalogState> {
+    const { principal } = this.viewer;
+    return this.#deps.catalogCache.waitForAnyChange(principal, { after: -1, waitMs: 0 });
   }
 
   /**

@@ -6,6 +6,7 @@
 import { describeReason, getDepartureHint } from '../../../format/deregistration-reasons.js';
 import { asSentence } from '../../../format/sentence-case.js';
 import type { Departure } from '../../../model/audit-records.js';
+import { isLoss } from '../../../model/cluster-events.js';
 import type { DepartedInstanceRow } from '../../../model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
@@ -43,7 +44,7 @@ export function toDepartureRow(
     member: source.nameOfMember(member),
   };
   const text = `${asSentence(describeReason(details))} ${asSentence(getDepartureHint(details))}`;
-  return { id, address, port, time, reason, text, actor, hasReturned };
+  return { id, address, port, time, reason, text, actor, isLoss: isLoss(departure), hasReturned };
 }
 
 export const RECENT_WINDOW_MS = 15 * 60_000;

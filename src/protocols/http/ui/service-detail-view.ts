@@ -11,10 +11,10 @@ import {
 } from '../../../format/instance-health.js';
 import { RollcallError } from '../../../model/errors.js';
 import type { Instance } from '../../../model/instance.js';
-import type { Caller } from '../../../model/subscribers.js';
 import type { InstanceRow, ServiceView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getRecentCallStats, type RecentCallStats } from './call-stats.js';
+import { buildCallers } from './callers-view.js';
 import type { ViewDataSource } from './data-source.js';
 import { listDepartures } from './departed-instances.js';
 import { parseCount, type Query } from './query-params.js';
@@ -37,7 +37,7 @@ export async function buildServiceView(
     getRecentCallStats(source, name),
     getRecentCallStats(source),
     listDepartures(source, name, source.time - RECENT_WINDOW_MS),
-    listCallers(source, name),
+    buildCallers(source, name, { withLinks: query.links === 'true' }),
   ]);
   if (!service.exists && departures.length === 0)
     throw new RollcallError('NO_NODE', `service ${name} not found`);
@@ -68,7 +68,7 @@ export async function buildServiceView(
 
 const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];
 
-function compareUnhealthyFirst(a: Instance, b: Instance): number {
+export function compareUnhealthyFirst(a: Instance, b: Instance): number {
   const rank = (instance: Instance): number => STATE_RANKS.indexOf(getDisplayState(instance));
   return rank(a) - rank(b) || (a.id < b.id ? -1 : 1);
 }
@@ -80,7 +80,11 @@ function matchesQuery(
 ): boolean {
   const { id, address, port, tags } = instance;
   const [name = '', ...value] = tag.split('=');
-  const matchesSearch = `${id} ${address}:${port}`.toLowerCase().includes(find.toLowerCase());
+  const tagTexts = Object.entries(tags).map((entry) => entry.join('='));
+  const matchesSearch = [id, `${address}:${port}`, ...tagTexts]
+    .join(' ')
+    .toLowerCase()
+    .includes(find.toLowerCase());
   return (
     matchesSearch &&
     (state === '' || getDisplayState(instance) === state.toUpperCase()) &&
@@ -124,47 +128,19 @@ async function toInstanceRows(
 }
 
 /** Bounds the size of a view, which may hold thousands of failing checks. */
-const FAILURE_CHARACTERS_MAX = 300;
+export const FAILURE_CHARACTERS_MAX = 300;
+/** The length of the failure that the instance table shows without a click. */
+const SUMMARY_CHARACTERS_MAX = 160;
 
 function toHealthFields(instance: Instance): Pick<InstanceRow, 'health' | 'failures'> {
   const failures = describeHealthFailures(instance).map((text) =>
     shorten(text, FAILURE_CHARACTERS_MAX),
   );
-  return failures.length === 0 ? {} : { health: summarizeHealth(instance), failures };
+  return failures.length === 0
+    ? {}
+    : { health: summarizeHealth(instance, SUMMARY_CHARACTERS_MAX), failures };
 }
 
-function toOverrideRow({ action, until, actor, reason }: NonNullable<Instance['override']>) {
+export function toOverrideRow({ action, until, actor, reason }: NonNullable<Instance['override']>) {
   return { action, until, actor, reason };
-}
-
-const isAddress = (identity: string): boolean => identity.startsWith('ip:');
-
-async function listCallers(
-  source: ViewDataSource,
-  service: string,
-): Promise<Pick<ServiceView, 'callers' | 'unreachableMembers' | 'accessNotice'>> {
-  const request = { service, limit: UI_ROWS_MAX };
-  const localResponse = await source.queryLocalMember('Callers', request);
-  if (localResponse === undefined) {
-    const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
-    return { callers: [], unreachableMembers: [], accessNotice };
-  }
-  const { responses, unreachableMembers } = await source.queryOtherMembers('Callers', request);
-  const reportedCallers = [localResponse, ...responses].flatMap(
-    ({ callers }) => callers as readonly Caller[],
-  );
-  const isBehind = ({ state }: Caller): boolean => state !== 'current';
-  const callers = reportedCallers
-    .sort((a, b) => Number(isBehind(b)) - Number(isBehind(a)))
-    .slice(0, UI_ROWS_MAX)
-    .map((caller) => {
-      const address = caller.identities.find(isAddress) ?? '';
-      return {
-        name: caller.name,
-        protocol: caller.protocol,
-        address: address.slice(3),
-        isBehind: isBehind(caller),
-      };
-    });
-  return { callers, unreachableMembers, accessNotice: '' };
 }

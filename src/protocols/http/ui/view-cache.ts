@@ -19,6 +19,7 @@ import {
 import { buildClusterView } from './cluster-view.js';
 import { ViewDataCache, ViewDataSource, type ViewDeps, type Viewer } from './data-source.js';
 import { buildEventsView } from './events-view.js';
+import { buildHostsView, buildHostView } from './host-views.js';
 import { buildOverview } from './overview.js';
 import type { Query } from './query-params.js';
 import { buildSearchView } from './search-view.js';
@@ -33,6 +34,8 @@ const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
   overview: buildOverview,
   services: buildServicesView,
   service: buildServiceView,
+  hosts: buildHostsView,
+  host: buildHostView,
   tree: buildNodeView,
   events: buildEventsView,
   cluster: buildClusterView,

@@ -21,6 +21,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     clusterId: clusterEpoch.clusterId,
     namespace: namespace || DEFAULT_NAMESPACE,
     member: self.name,
+    version: self.version,
     // Link to the other members with protocol-relative URLs, so that the links use TLS only if the
     // current page does.
     others: otherMembers.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),

@@ -1,0 +1,113 @@
+/**
+ * Builds the web UI's list of a service's callers, and its links to other services. A caller
+ * belongs to the services that it has registered, or else to the one that its label names.
+ */
+
+import { groupBy } from '../../../lib/collections/group-by.js';
+import { NO_SESSION } from '../../../model/id-types.js';
+import { PAGE_NODES_MAX } from '../../../model/limits.js';
+import { parseAgentLabel } from '../../../model/session.js';
+import { CALLER_SERVICES_MAX, type Caller } from '../../../model/subscribers.js';
+import type { CallerRow, ServiceView } from '../../../model/ui-views.js';
+import { UI_ROWS_MAX } from '../limits.js';
+import type { ViewDataSource } from './data-source.js';
+import { listOwnedInstances, listSessions } from './instance-owners.js';
+
+const ADDRESS_PREFIX = 'ip:';
+
+type CallerFields = Pick<
+  ServiceView,
+  'callers' | 'dependencies' | 'unreachableMembers' | 'accessNotice'
+>;
+
+/** The links are optional, because they take a pass over the catalog and over all callers. */
+export async function buildCallers(
+  source: ViewDataSource,
+  service: string,
+  { withLinks }: { readonly withLinks: boolean },
+): Promise<CallerFields> {
+  const page = await queryCallers(source, { service, limit: UI_ROWS_MAX });
+  if (page === undefined) {
+    const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
+    return { callers: [], unreachableMembers: [], accessNotice };
+  }
+  const getServices = withLinks ? await createServiceLookup(source) : () => [];
+  const callers = page.callers
+    .sort((a, b) => Number(isBehind(b)) - Number(isBehind(a)) || (a.name < b.name ? -1 : 1))
+    .slice(0, UI_ROWS_MAX)
+    .map((caller) => toCallerRow(caller, getServices(caller)));
+  return {
+    callers,
+    ...(withLinks && { dependencies: await findDependencies(source, service, getServices) }),
+    unreachableMembers: page.unreachableMembers,
+    accessNotice: '',
+  };
+}
+
+/** Returns the callers on all members, or undefined if the viewer may not list them. */
+async function queryCallers(source: ViewDataSource, request: { service: string; limit: number }) {
+  const localResponse = await source.queryLocalMember('Callers', request);
+  if (localResponse === undefined) return undefined;
+  const { responses, unreachableMembers } = await source.queryOtherMembers('Callers', request);
+  const pages = [localResponse, ...responses];
+  return {
+    callers: pages.flatMap(({ callers }) => callers as readonly Caller[]),
+    isTruncated: pages.some(({ callers }) => callers.length >= request.limit),
+    unreachableMembers,
+  };
+}
+
+/** Returns the services that a caller belongs to. */
+type ServiceLookup = (caller: Caller) => readonly string[];
+
+async function createServiceLookup(source: ViewDataSource): Promise<ServiceLookup> {
+  const owned = await listOwnedInstances(source);
+  const labels = new Map((await listSessions(source))?.map(({ id, label }) => [id, label]));
+  // The SDK registers and watches on different sessions, which have only their label in common.
+  const ownedByClient = groupBy(
+    owned.filter(({ session }) => session !== NO_SESSION),
+    ({ session }) => labels.get(session) || session,
+  );
+  const allServices = new Set(owned.map(({ instance }) => instance.service));
+  return ({ session, label }) => {
+    // An agent watches for every program on its host, so the calling service is unknown.
+    if (parseAgentLabel(label) !== undefined) return [];
+    const rows = ownedByClient.get(label || session);
+    if (rows === undefined) return allServices.has(label) ? [label] : [];
+    return [...new Set(rows.map(({ instance }) => instance.service))];
+  };
+}
+
+async function findDependencies(
+  source: ViewDataSource,
+  service: string,
+  getServices: ServiceLookup,
+): Promise<NonNullable<ServiceView['dependencies']>> {
+  const page = await queryCallers(source, { service: '', limit: PAGE_NODES_MAX });
+  const clients = (page?.callers ?? []).filter((caller) => getServices(caller).includes(service));
+  const services = [...new Set(clients.flatMap((caller) => caller.services))].sort();
+  return {
+    services: services.slice(0, UI_ROWS_MAX),
+    isTruncated:
+      page?.isTruncated === true ||
+      services.length > UI_ROWS_MAX ||
+      clients.some((caller) => caller.services.length >= CALLER_SERVICES_MAX),
+  };
+}
+
+const isBehind = ({ state }: Caller): boolean => state !== 'current';
+
+function toCallerRow(caller: Caller, services: readonly string[]): CallerRow {
+  const { name, protocol, userAgent, identities, label, rejectedUpdate } = caller;
+  const address = identities.find((identity) => identity.startsWith(ADDRESS_PREFIX)) ?? '';
+  return {
+    name,
+    protocol,
+    userAgent,
+    address: address.slice(ADDRESS_PREFIX.length),
+    isBehind: isBehind(caller),
+    rejection: rejectedUpdate?.reason ?? '',
+    services: services.slice(0, CALLER_SERVICES_MAX),
+    host: parseAgentLabel(label) ?? '',
+  };
+}
