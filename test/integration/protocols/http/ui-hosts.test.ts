@@ -1,0 +1,129 @@
+/** Tests the web UI's views of hosts and callers, and the data of its instance table. */
+import { randomBytes } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
+import { InstanceState } from '../../../../src/gen/index.js';
+import { formatAgentLabel } from '../../../../src/model/session.js';
+import type { Views } from '../../../../src/model/ui-views.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { connect } from '../../../support/client.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+
+async function setUp() {
+  const harness = await Harness.start({ extraListeners: [startHttpServer] });
+  onTestFinished(() => harness.stop());
+  const origin = `http://${harness.member.protocolServers[1]!.address}`;
+  const request = (path: string) => fetch(`${origin}/ui/views/${path}`);
+  const getView = async <Name extends keyof Views>(name: Name, query = '') =>
+    (await (await request(`${name}?${query}`)).json()) as Views[Name];
+  const connectAs = (label: string) => {
+    const client = connect(harness.address, { label });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  return { harness, origin, request, getView, connectAs };
+}
+
+const at = (address: string) => ({ address, port: 80 });
+
+test('the host views list agents with their instances and checks, and other instances by address', async () => {
+  const { request, getView, connectAs } = await setUp();
+  const checks = [{ id: 'disk', status: 'critical', output: 'no space\nleft' }] as const;
+  await connectAs(formatAgentLabel('one')).register('web', at('10.0.0.1'), { id: 'a' });
+  await connectAs(formatAgentLabel('one')).register('db', at('10.0.0.1'), { id: 'a', checks });
+  await connectAs(formatAgentLabel('idle')).session();
+  await connectAs('shop').register('web', at('10.0.0.1'), { id: 'b' });
+  expect((await getView('hosts')).rows).toMatchObject([
+    { name: 'one', state: 'DEGRADED', up: 1, failure: 'db: disk critical: no space left' },
+    { name: '10.0.0.1', state: 'UP', services: ['web'] },
+    { name: 'idle', instances: 0, agent: { member: 'a', isDetached: false } },
+  ]);
+  expect(await getView('hosts', 'find=DB')).toMatchObject({ rows: [{ name: 'one' }], all: 3 });
+  expect((await getView('host', 'name=one')).instances).toMatchObject([
+    { service: 'db', state: 'DOWN', checks: [{ status: 'critical', output: 'no space left' }] },
+    { service: 'web', id: 'a', state: 'UP' },
+  ]);
+  expect((await getView('host', 'name=10.0.0.1&by=address')).instances).toMatchObject([
+    { id: 'b' },
+  ]);
+  expect((await request('host?name=10.0.0.1')).status).toBe(404);
+});
+
+test('the impact of draining a host leaves out the instances that are already drained', async () => {
+  const { getView, connectAs } = await setUp();
+  const agent = connectAs(formatAgentLabel('one'));
+  for (const service of ['web', 'db', 'mail']) await agent.register(service, at('h'), { id: 'a' });
+  await connectAs('shop').register('web', at('other'), { id: 'b' });
+  await agent.admin.drain('mail', 'a');
+  expect((await getView('host', 'name=one')).drainImpacts).toEqual([
+    { service: 'db', up: 1, remaining: 0 },
+    { service: 'web', up: 2, remaining: 1 },
+  ]);
+});
+
+test('5,000 hosts are paged and filtered, with the unhealthy one first', async () => {
+  const { harness, getView } = await setUp();
+  const addHost = async (i: number) => {
+    const stream = harness.stream();
+    const label = formatAgentLabel(`host${String(i).padStart(4, '0')}`);
+    stream.send({
+      operations: [{ id: 1, open: { secret: randomBytes(16), timeoutMs: 600_000, label } }],
+    });
+    await stream.response(1);
+    const instance = {
+      service: `s${i % 50}`,
+      id: `i${i}`,
+      ...at('h'),
+      state: i === 4_321 ? InstanceState.DOWN : InstanceState.UP,
+    };
+    stream.send({ operations: [{ id: 2, seq: 1, register: instance }] });
+    await stream.response(2);
+    stream.end();
+  };
+  for (let start = 0; start < 5_000; start += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, i) => addHost(start + i)));
+  const { rows, all } = await getView('hosts');
+  expect([all, rows.length]).toEqual([5_000, 200]);
+  expect(rows[0]).toMatchObject({ name: 'host4321', state: 'DOWN' });
+  const lastPage = await getView('hosts', 'from=4800');
+  expect(lastPage.rows.at(-1)).toMatchObject({ name: 'host4999', instances: 1 });
+  expect((await getView('hosts', 'find=host123')).matching).toBe(10);
+}, 120_000);
+
+test('callers have a name and a protocol, and link services in both directions', async () => {
+  const { origin, getView, connectAs } = await setUp();
+  const [shop, agent] = [connectAs('shop v2'), connectAs(formatAgentLabel('one'))];
+  await agent.register('web', at('h'), { id: 'a' });
+  await agent.register('mail', at('h'), { id: 'a' });
+  await shop.register('shop', at('h'), { id: 'a' });
+  const called = ['a', 'b', 'c', 'db', 'web'];
+  for (const service of called.slice(0, -1)) await agent.register(service, at('h'), { id: 'a' });
+  for (const service of called) await shop.discover(service).ready();
+  for (const client of [agent, connectAs('mail')]) await client.discover('web').ready();
+  const headers = { accept: 'text/event-stream', 'user-agent': 'curl/8' };
+  const { body } = await fetch(`${origin}/api/v1/services/web`, { headers });
+  onTestFinished(() => body!.cancel());
+  expect(await getView('service', 'name=web&links=true')).toMatchObject({
+    callers: [
+      { name: '127.0.0.1', protocol: 'sse', userAgent: 'curl/8', services: [] },
+      { name: 'agent one', host: 'one', services: [] },
+      { name: 'mail', protocol: 'sdk', services: ['mail'] },
+      { name: 'shop v2', protocol: 'sdk', services: ['shop'] },
+    ],
+    dependencies: { services: [] },
+  });
+  const { dependencies } = await getView('service', 'name=shop&links=true');
+  expect(dependencies).toEqual({ services: called, isTruncated: false });
+});
+
+test('the instance filter matches tags, and a clean stop is not a loss', async () => {
+  const { getView, connectAs } = await setUp();
+  const client = connectAs('shop');
+  await client.register('web', at('h'), { id: 'a', tags: { team: 'shop' } });
+  await client.register('web', at('h'), { id: 'b' });
+  await client.register('web', at('h'), { id: 'c' });
+  await client.deregister('web', 'c');
+  expect(await getView('service', 'name=web&find=team%3Dsh')).toMatchObject({
+    instances: [{ id: 'a' }],
+    departures: [{ id: 'c', isLoss: false }],
+  });
+});
