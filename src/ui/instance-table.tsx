@@ -37,47 +37,13 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
   if (rows.length === 0 && departures.length === 0) return null;
   const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
   const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
-  const renderDepartures = (isLoss: boolean) => {
-    const matching = departures.filter((departure) => departure.isLoss === isLoss);
-    if (isFiltered || group !== '' || matching.length === 0) return null;
-    return (
-      <tbody>
-        {matching.map((departure) => (
-          <DepartedRow
-            key={`${departure.id} ${departure.time}`}
-            departures={departure}
-            view={view}
-            hasCalls={hasCalls}
-          />
-        ))}
-      </tbody>
-    );
-  };
+  const shown = isFiltered || group !== '' ? [] : departures;
   return (
     <>
       {updateNotice}
       <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
-        <thead>
-          <tr>
-            <th>State</th>
-            <th>Instance</th>
-            <th class="wide">Address</th>
-            <th class="wide">Zone</th>
-            <th class="wide">Tags</th>
-            <th class="wide">Registered</th>
-            {hasCalls && (
-              <th class="wide number" title="In the last one to two minutes">
-                Requests
-              </th>
-            )}
-            {hasCalls && <th class="wide number">Failed</th>}
-            {hasCalls && <th class="wide number">p99</th>}
-            <th>
-              <span class="visually-hidden">Actions</span>
-            </th>
-          </tr>
-        </thead>
-        {renderDepartures(true)}
+        <TableHead hasCalls={hasCalls} />
+        <DepartedRows rows={shown.filter(({ isLoss }) => isLoss)} view={view} hasCalls={hasCalls} />
         {[...groups].map(([name, groupRows]) => (
           <tbody key={name}>
             {group !== '' && (
@@ -100,7 +66,11 @@ export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
             ))}
           </tbody>
         ))}
-        {renderDepartures(false)}
+        <DepartedRows
+          rows={shown.filter(({ isLoss }) => !isLoss)}
+          view={view}
+          hasCalls={hasCalls}
+        />
       </table>
     </>
   );
@@ -162,6 +132,45 @@ function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows:
 interface RowContext {
   readonly view: ServiceView;
   readonly hasCalls: boolean;
+}
+
+function TableHead({ hasCalls }: Pick<RowContext, 'hasCalls'>) {
+  return (
+    <thead>
+      <tr>
+        <th>State</th>
+        <th>Instance</th>
+        <th class="wide">Address</th>
+        <th class="wide">Zone</th>
+        <th class="wide">Tags</th>
+        <th class="wide">Registered</th>
+        {hasCalls && (
+          <th class="wide number" title="In the last one to two minutes">
+            Requests
+          </th>
+        )}
+        {hasCalls && <th class="wide number">Failed</th>}
+        {hasCalls && <th class="wide number">p99</th>}
+        <th>
+          <span class="visually-hidden">Actions</span>
+        </th>
+      </tr>
+    </thead>
+  );
+}
+
+function DepartedRows({
+  rows,
+  ...context
+}: RowContext & { readonly rows: readonly DepartedInstanceRow[] }) {
+  if (rows.length === 0) return null;
+  return (
+    <tbody>
+      {rows.map((row) => (
+        <DepartedRow key={`${row.id} ${row.time}`} departures={row} {...context} />
+      ))}
+    </tbody>
+  );
 }
 
 function DepartedRow({
