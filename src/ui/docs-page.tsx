@@ -10,6 +10,7 @@ const DOCUMENTS = [
   ['Health checks', 'docs/guides/health-checks.md'],
   ['Rollouts and traffic splits', 'docs/guides/rollouts.md'],
   ['Metrics and alerts', 'docs/reference/metrics.md'],
+  ['REST API', 'docs/reference/http.md'],
   ['Error codes', 'docs/reference/errors.md'],
 ] as const;
 
@@ -31,10 +32,6 @@ export function DocsPage() {
       <section>
         <h2>Command line</h2>
         <Command text="rollcall --help --all" />
-      </section>
-      <section>
-        <h2>REST API</h2>
-        <a href="../api/v1/openapi.json">OpenAPI description of this member</a>
       </section>
     </>
   );
