@@ -46,7 +46,9 @@ export const SLICES = {
   'e2e/cli': {},
   'e2e/cluster': { debian: [...ZOOKEEPER, ...JAVA, ...PYTHON_GRPC] },
   'e2e/diagnostics': { debian: ['iproute2'] },
-  'e2e/examples': { debian: ['redis-server', 'iproute2', 'iputils-arping'] },
+  'e2e/examples': {
+    debian: ['redis-server', 'iproute2', 'iputils-arping', 'bind9-dnsutils', 'zstd'],
+  },
   'e2e/sdk': { debian: ['iproute2'] },
   'e2e/ui': { debian: ['nginx-light'] },
   'compat/agent': { debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server'] },
@@ -66,6 +68,17 @@ export const SLICES = {
     debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
   },
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
+  'compat/secured': {
+    debian: [
+      'bind9-dnsutils',
+      'zstd',
+      'protobuf-compiler',
+      ...PYTHON_GRPC,
+      ...GO_GRPC,
+      ...JAVA,
+      ...JAVA_GRPC,
+    ],
+  },
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
   'robustness/disks': { debian: ['iproute2'] },

@@ -165,7 +165,7 @@ export interface BuiltProgram {
 export function buildPython(blocks: readonly CodeBlock[], dir: string): BuiltProgram {
   const python = findPython()!;
   runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python), { cwd: dir });
-  for (const file of ['server.py', 'subscribe.py', 'tree.py'])
+  for (const file of ['connection.py', 'server.py', 'subscribe.py', 'tree.py'])
     writeFileIn(dir, file, findProgram(blocks, file));
   return { command: [python, '-u', 'server.py'], cwd: dir };
 }

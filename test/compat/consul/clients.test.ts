@@ -3,14 +3,13 @@
  * and members fail. All clients go through one scenario together, with three real members and 20
  * requests per second through Traefik.
  */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
 import {
   installPrograms,
   type Programs,
@@ -18,6 +17,8 @@ import {
 } from '../../support/consul/programs.js';
 import { WatcherScenario } from '../../support/consul/watcher-scenario.js';
 import { type ConsulWatcher, WATCHERS } from '../../support/consul/watchers.js';
+import { type DocsCluster, isSecured, startDocsMembers } from '../../support/docs/cluster.js';
+import { findShellBlock } from '../../support/docs/shell.js';
 import { recordMeasurement } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
 import { freePorts } from '../../support/ports.js';
@@ -68,19 +69,34 @@ async function startServer(port: number): Promise<() => void> {
   return stop;
 }
 
+/** Returns the environment of a client with `role`, including the variables in the Consul guide. */
+async function createConsulEnv(cluster: DocsCluster, role: string): Promise<NodeJS.ProcessEnv> {
+  const env = await cluster.createEnv(role);
+  if (!isSecured()) return env;
+  const exports = findShellBlock('docs/compatibility/consul.md', 'CONSUL_CACERT');
+  const script = `${exports}\n"${process.execPath}" -p 'JSON.stringify(process.env)'`;
+  return JSON.parse(execFileSync('bash', ['-ec', script], { env, encoding: 'utf8' }));
+}
+
 /**
  * Starts every watching client that is available on this machine, all connected to the given Consul
  * port.
  */
 async function startWatchers(
   consulPort: number,
+  env: NodeJS.ProcessEnv,
 ): Promise<Map<string, ConsulWatcher & { readonly port: number }>> {
   const watchers = new Map<string, ConsulWatcher & { readonly port: number }>();
   for (const name of NAMES) {
     const command = programs[name];
     if (typeof command === 'string') continue;
     const ports = (await freePorts(2)) as [number, number];
-    const watcher = WATCHERS[name](command, { dir, address: `127.0.0.1:${consulPort}`, ports });
+    const watcher = WATCHERS[name](command, {
+      dir,
+      env,
+      address: `127.0.0.1:${consulPort}`,
+      ports,
+    });
     cleanups.push(() => watcher.program.kill());
     watchers.set(name, { ...watcher, port: ports[0] });
   }
@@ -91,13 +107,16 @@ async function startWatchers(
  * Returns a function that registers a server, rotating through the client libraries (Go, Python,
  * npm) that are available on this machine.
  */
-function createRegistrar(address: string): (nth: number, port: number) => Promise<Program> {
+function createRegistrar(
+  address: string,
+  env: NodeJS.ProcessEnv,
+): (nth: number, port: number) => Promise<Program> {
   const clients = [programs.go, programs.python, programs.npm].filter(
     (found) => typeof found !== 'string',
   );
   return async (nth, port) => {
     const serveArgs = ['serve', address, 'web', `server-${nth}`, String(port)];
-    const program = new Program([...clients[nth % clients.length]!, ...serveArgs], dir);
+    const program = new Program([...clients[nth % clients.length]!, ...serveArgs], dir, env);
     cleanups.push(() => program.kill());
     await program.until(/^registered$/);
     return program;
@@ -110,19 +129,21 @@ let scenarioResult: {
 };
 
 async function runScenario(): Promise<typeof scenarioResult> {
-  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
-  const cluster = await TestCluster.start({ consul: true, onEnd });
-  const consulPorts = cluster.members.map(({ consulPort }) => consulPort);
+  const cluster = await startDocsMembers({ members: 3, consul: true });
+  cleanups.push(() => cluster.close());
+  const consulPorts = cluster.processes.members.map(({ consulPort }) => consulPort);
   const [p0, p1, p2, p3] = (await freePorts(4)) as [number, number, number, number];
   const [, stop1, stop2] = [await startServer(p0), await startServer(p1), await startServer(p2)];
   await startServer(p3);
-  const watchers = await startWatchers(consulPorts[0]!);
+  const watchers = await startWatchers(consulPorts[0]!, await createConsulEnv(cluster, 'caller'));
   const story = new WatcherScenario(watchers);
-  const client = connect(cluster.endpoints);
-  cleanups.push(() => client.close());
+  const client = cluster.admin;
   const loadBalancer = await startFailoverProxy([...consulPorts].reverse());
   cleanups.push(loadBalancer.close);
-  const register = createRegistrar(loadBalancer.address);
+  const register = createRegistrar(
+    loadBalancer.address,
+    await createConsulEnv(cluster, 'service:web'),
+  );
   const registrars: Program[] = [];
   const registerAll = async () => {
     for (const [nth, port] of [p0, p1, p2].entries()) registrars.push(await register(nth, port));
@@ -149,8 +170,8 @@ async function runScenario(): Promise<typeof scenarioResult> {
   });
   setTimeout(stop2, LINGER_MS);
   // All registering clients are connected to r3.
-  await story.expectUnchanged('a member is killed', () => cluster.kill('r3'), OUTAGE_MS);
-  await story.expectUnchanged('one member is left', () => cluster.kill('r2'), OUTAGE_MS);
+  await story.expectUnchanged('a member is killed', () => cluster.processes.kill('r3'), OUTAGE_MS);
+  await story.expectUnchanged('one member is left', () => cluster.processes.kill('r2'), OUTAGE_MS);
   await traffic?.end();
   return { story, traffic };
 }

@@ -252,7 +252,8 @@ test(
     onTestFinished(() => removeDir(cwd));
     const blocks = readCodeBlocks('docs/guides/without-sdk.md');
     runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python!), { cwd });
-    writeFileIn(cwd, 'subscribe.py', findProgram(blocks, 'subscribe.py'));
+    for (const file of ['connection.py', 'subscribe.py'])
+      writeFileIn(cwd, file, findProgram(blocks, file));
     const command = ({ endpoints }: TestCluster) => [
       python!,
       '-u',

@@ -2,18 +2,18 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { type Client, ids, isRollcallError } from '../../../src/client/index.js';
+import { type DocsCluster, startDocsCluster } from '../../support/docs/cluster.js';
 
 const TEXT = readFileSync(new URL('../../../docs/guides/sdk.md', import.meta.url), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
 
-let cluster: TestCluster;
+let cluster: DocsCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await startTestCluster({ members: 1 });
-  client = cluster.connect();
+  cluster = await startDocsCluster();
+  client = await cluster.connectAs('service:web');
 });
 
 afterAll(() => cluster.close());
@@ -23,7 +23,7 @@ const AsyncFunction = (async () => undefined).constructor as new (...texts: stri
 
 /**
  * Runs the only code block that contains `fragment`, and returns the values of the variables in
- * `resultNames`.
+ * `resultNames`. `variables` supplies the names that the block imports or leaves undefined.
  */
 async function runExample(
   fragment: string,
@@ -32,19 +32,21 @@ async function runExample(
 ): Promise<Readonly<Record<string, unknown>>> {
   const matches = BLOCKS.filter((text) => text.includes(fragment));
   expect(matches).toHaveLength(1);
+  // Node.js 20 and 22 cannot parse `await using`.
+  const source = matches[0]!.replace(/^import .*$/m, '').replace('await using ', 'const ');
+  const scope = { client, ...variables };
   const program = new AsyncFunction(
-    'client',
-    ...Object.keys(variables),
-    `${matches[0]}\nreturn { ${resultNames.join(', ')} };`,
+    ...Object.keys(scope),
+    `${source}\nreturn { ${resultNames.join(', ')} };`,
   );
-  return (await program(client, ...Object.values(variables))) as Readonly<Record<string, unknown>>;
+  return (await program(...Object.values(scope))) as Readonly<Record<string, unknown>>;
 }
 
 test("the SDK guide's examples for nodes and watched values work on a new cluster", async () => {
-  const { nodes } = await runExample("client.create('/app/config'", {}, ['nodes']);
+  const { nodes } = await runExample("client.create('/config/web/cart/layout'", {}, ['nodes']);
   expect(nodes).toHaveLength(3);
   const log = vi.fn();
-  const { limits } = await runExample("client.value('/app/limits'", { console: { log } }, [
+  const { limits } = await runExample("client.value('/config/web/limits'", { console: { log } }, [
     'limits',
   ]);
   expect(log.mock.calls).toEqual([[100], ['LIVE', { rps: 100 }]]);
@@ -70,13 +72,14 @@ test("the SDK guide's examples for registering, discovering and filtering instan
 
 test("the SDK guide's example for watching instances receives changes made in one revision as a single update", async () => {
   const existingCount = (await client.instances('web')).instances.length;
-  const other = cluster.connect();
+  const other = await cluster.connectAs('service:web');
   // All three instances belong to one session, so they are removed together.
   for (const id of ['r1', 'r2', 'r3']) await other.register('web', { port: 1 }, { id });
   const sizes: number[] = [];
   const configure = (list: readonly unknown[]) => {
     sizes.push(list.length);
-    if (sizes.length === 1) void client.admin.revokeSession(other.describe().sessions[0]!.id);
+    if (sizes.length === 1)
+      void cluster.admin.admin.revokeSession(other.describe().sessions[0]!.id);
     if (list.length === existingCount) throw new Error('enough');
   };
   await expect(runExample("client.watchInstances('web')", { configure })).rejects.toThrow('enough');
@@ -86,7 +89,7 @@ test("the SDK guide's example for watching instances receives changes made in on
 
 test("the SDK guide's examples for locks and elections acquire and release them", async () => {
   const write = vi.fn(async () => undefined);
-  await runExample("client.lock('/locks/jobs')", { storage: { write }, report: 'r' });
+  await runExample("client.lock('/locks/web/jobs')", { storage: { write }, report: 'r' });
   expect(write).toHaveBeenCalledWith(
     'r',
     expect.objectContaining({ fencingToken: expect.any(Number) }),
@@ -96,4 +99,44 @@ test("the SDK guide's examples for locks and elections acquire and release them"
   const log = vi.fn();
   await runExample('election.campaign(', { console: { log } });
   expect(log).toHaveBeenCalledWith('me');
+});
+
+test("the SDK guide's example for watching nodes begins with a snapshot", async () => {
+  await client.put('/config/web/watched', 'x');
+  const replaceAll = vi.fn(() => {
+    throw new Error('enough');
+  });
+  await expect(runExample("client.watch('/config/web'", { replaceAll })).rejects.toThrow('enough');
+  expect(replaceAll).toHaveBeenCalledWith(
+    expect.arrayContaining([expect.objectContaining({ path: '/config/web/watched' })]),
+  );
+});
+
+test("the SDK guide's example for handling errors reads again after a version conflict", async () => {
+  await client.put('/config/web/cart/layout', 'v1');
+  const readAgain = vi.fn();
+  // The example's deadline is short, so an overloaded machine takes the other branch.
+  const variables = {
+    isRollcallError,
+    signal: undefined,
+    readAgain,
+    checkWhetherApplied: readAgain,
+  };
+  await runExample('readAgain()', variables);
+  expect(readAgain).toHaveBeenCalledOnce();
+  await client.delete('/config/web/cart', { recursive: true });
+});
+
+test("the SDK guide's example for unique IDs needs only the grants on its node", async () => {
+  const generator = await cluster.connectAs(await cluster.createPathRole('/ids/orders'));
+  const { orders } = await runExample("ids(client, 'orders')", { client: generator, ids }, [
+    'orders',
+  ]);
+  expect((orders as { next(): bigint }).next()).toBeGreaterThan(0n);
+});
+
+test("the SDK guide's example for sessions creates an ephemeral node", async () => {
+  const worker = await cluster.connectAs(await cluster.createPathRole('/workers'));
+  await runExample('client.session(', { client: worker, stop: () => {} });
+  expect((await worker.list('/workers')).nodes).toHaveLength(1);
 });

@@ -24,6 +24,8 @@ interface WatcherEnvironment {
   readonly address: string;
   /** Two free ports for the program to listen on. */
   readonly ports: readonly [number, number];
+  /** The environment of the program. It has ROLLCALL_CA and ROLLCALL_TOKEN on a secured cluster. */
+  readonly env: NodeJS.ProcessEnv;
 }
 
 type StartWatcher = (command: readonly string[], place: WatcherEnvironment) => ConsulWatcher;
@@ -39,17 +41,17 @@ async function fetchJson<Body>(url: string): Promise<Body | undefined> {
  * Starts one of the test clients in this repository, which print every instance list that they
  * receive.
  */
-const startPrintingClient: StartWatcher = (command, { dir, address }) => {
-  const program = new Program([...command, 'follow', address, 'web'], dir);
+const startPrintingClient: StartWatcher = (command, { dir, env, address }) => {
+  const program = new Program([...command, 'follow', address, 'web'], dir, env);
   const ports = async () => program.lines.at(-1)?.replace('ports ', '');
   return { program, includesCritical: false, ports };
 };
 
-const template: StartWatcher = (command, { dir, address }) => {
+const template: StartWatcher = (command, { dir, env, address }) => {
   const [source, file] = [join(dir, 'web.tpl'), join(dir, 'web.txt')];
   writeFileSync(source, '{{range service "web"}}{{.Port}} {{end}}');
   const args = ['-consul-addr', address, '-template', `${source}:${file}`];
-  const program = new Program([...command, ...args], dir);
+  const program = new Program([...command, ...args], dir, env);
   const ports = async () => {
     try {
       return joinSorted(readFileSync(file, 'utf8').split(' ').filter(Boolean));
@@ -69,16 +71,18 @@ interface PrometheusTargets {
   };
 }
 
-const prometheus: StartWatcher = (command, { dir, address, ports: [port] }) => {
+const prometheus: StartWatcher = (command, { dir, env, address, ports: [port] }) => {
   const file = join(dir, 'prometheus.yaml');
+  const { ROLLCALL_CA: ca, ROLLCALL_TOKEN: token } = env;
+  const security = ca && { scheme: 'https', tls_config: { ca_file: ca }, token };
   // After a change, Prometheus waits this long before it queries again. The default is 30 s.
-  const discovery = { server: address, services: ['web'], refresh_interval: '1s' };
+  const discovery = { server: address, services: ['web'], refresh_interval: '1s', ...security };
   const job = { job_name: 'consul', consul_sd_configs: [discovery] };
   // JSON is valid YAML.
   writeFileSync(file, JSON.stringify({ scrape_configs: [job] }));
   const storage = `--storage.tsdb.path=${join(dir, 'targets')}`;
   const listen = `--web.listen-address=127.0.0.1:${port}`;
-  const program = new Program([...command, `--config.file=${file}`, storage, listen], dir);
+  const program = new Program([...command, `--config.file=${file}`, storage, listen], dir, env);
   const ports = async () => {
     const body = await fetchJson<PrometheusTargets>(
       `http://127.0.0.1:${port}/api/v1/targets?state=active`,
@@ -98,8 +102,10 @@ interface TraefikService {
 }
 
 /** Starts Traefik. Its first port proxies to the servers, and its second serves the Traefik API. */
-const traefik: StartWatcher = (command, { dir, address, ports: [port, apiPort] }) => {
+const traefik: StartWatcher = (command, { dir, env, address, ports: [port, apiPort] }) => {
   const file = join(dir, 'traefik.yaml');
+  const { ROLLCALL_CA: ca, ROLLCALL_TOKEN: token } = env;
+  const security = ca && { scheme: 'https', tls: { ca }, token };
   const settings = {
     global: { checkNewVersion: false, sendAnonymousUsage: false },
     entryPoints: {
@@ -109,7 +115,7 @@ const traefik: StartWatcher = (command, { dir, address, ports: [port, apiPort] }
     api: { insecure: true },
     providers: {
       consulCatalog: {
-        endpoint: { address },
+        endpoint: { address, ...security },
         watch: true,
         refreshInterval: '1s',
         defaultRule: 'PathPrefix(`/`)',
@@ -117,7 +123,7 @@ const traefik: StartWatcher = (command, { dir, address, ports: [port, apiPort] }
     },
   };
   writeFileSync(file, JSON.stringify(settings));
-  const program = new Program([...command, `--configFile=${file}`], dir);
+  const program = new Program([...command, `--configFile=${file}`], dir, env);
   const ports = async () => {
     const body = await fetchJson<readonly TraefikService[]>(
       `http://127.0.0.1:${apiPort}/api/http/services`,

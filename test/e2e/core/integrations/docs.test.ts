@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
 import { freePorts } from '../../../support/ports.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -19,7 +19,7 @@ const CODE_BLOCKS = [...GUIDE_TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([
 const run = promisify(execFile);
 
 let dir: string;
-let cluster: TestCluster;
+let cluster: DocsCluster;
 let server: Server;
 let env: NodeJS.ProcessEnv;
 
@@ -30,10 +30,10 @@ beforeAll(async () => {
   for (const name of ['undici', 'fastify']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(dir, 'node_modules', name));
   }
-  cluster = await startTestCluster({ members: 1 });
-  env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join() };
+  cluster = await startDocsCluster();
+  env = await cluster.createEnv('service:web');
   server = createServer(({ url }, response) => response.end(`orders of ${url}`));
-  await cluster.connect().register('orders', server.listen(0, '127.0.0.1'));
+  await cluster.admin.register('orders', server.listen(0, '127.0.0.1'));
 });
 
 afterAll(async () => {
@@ -67,7 +67,7 @@ test('the serve() example of the integrations guide registers the application an
   writeFileSync(join(dir, 'server.mjs'), program);
   const child = spawn(process.execPath, ['server.mjs'], { cwd: dir, env });
   onTestFinished(() => void child.kill('SIGKILL'));
-  const web = cluster.connect().discover('web');
+  const web = cluster.admin.discover('web');
   const { url } = (await web.ready({ timeoutMs: 20_000 })).pick();
   expect(await (await fetch(url)).text()).toBe('hello');
   const exited = new Promise((resolve) => child.once('exit', resolve));

@@ -19,6 +19,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { SUGGESTED_COMMANDS } from '../../../../src/cli/demo/screen.js';
 import { MAIN } from '../../../support/cluster.js';
+import { killProcessGroup } from '../../../support/docs/shell.js';
 import { pack } from '../../../support/npm-pack.js';
 import { freeBasePort, freePorts } from '../../../support/ports.js';
 import { Process } from '../../../support/processes.js';
@@ -88,15 +89,6 @@ function startProgram(command: string, args: readonly string[]): ChildProcess {
   const child = spawn(command, args, { cwd: dir, env: environment });
   onTestFinished(() => void child.kill('SIGKILL'));
   return child;
-}
-
-/** Kills whatever remains of a detached process group. */
-function killProcessGroup(id: number): void {
-  try {
-    process.kill(-id, 'SIGKILL');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
 }
 
 function startModule(name: string, text: string): ChildProcess {

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { MAIN } from '../../../support/cluster.js';
+import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const GUIDE_TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'balancing.md'), 'utf8');
@@ -26,7 +26,7 @@ const BLOCKS = SECTIONS.flatMap((section) => {
 const run = promisify(execFile);
 
 let dir: string;
-let cluster: TestCluster;
+let cluster: DocsCluster;
 let server: Server;
 
 beforeAll(async () => {
@@ -35,9 +35,9 @@ beforeAll(async () => {
   symlinkSync(ROOT, join(dir, 'node_modules', 'rollcall'));
   const library = join('node_modules', 'prom-client');
   symlinkSync(join(ROOT, library), join(dir, library));
-  cluster = await startTestCluster({ members: 1 });
+  cluster = await startDocsCluster();
   server = createServer((_, response) => response.end('hello from web'));
-  await cluster.connect().register('web', server.listen(0, '127.0.0.1'), { id: 'w1' });
+  await cluster.admin.register('web', server.listen(0, '127.0.0.1'), { id: 'w1' });
 });
 
 afterAll(async () => {
@@ -46,8 +46,8 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-async function runNode(...args: readonly string[]): Promise<string> {
-  const env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join(), NO_COLOR: '1' };
+async function runNode(role: string, ...args: readonly string[]): Promise<string> {
+  const env = await cluster.createEnv(role);
   const { stdout } = await run(process.execPath, [...args], { cwd: dir, env });
   return stdout;
 }
@@ -65,9 +65,9 @@ test.each(blocksInLanguage('sh'))(
     for (const line of text.trim().split('\n')) {
       const [command, ...args] = line.split(' ');
       expect(command).toBe('rollcall');
-      await runNode(MAIN, ...args);
+      await runNode('operator', MAIN, ...args);
     }
-    const { settings } = await cluster.connect().discover('web').ready();
+    const { settings } = await cluster.admin.discover('web').ready();
     expect(settings).toMatchObject({
       policy: 'p2c-ewma',
       fields: { 'breaker.openMs': '1000', panicPercent: '30' },
@@ -91,7 +91,7 @@ test.each(blocksInLanguage('js'))(
   async ({ text }) => {
     const [, expectedOutput] = EXPECTED_OUTPUTS.find(([marker]) => text.includes(marker))!;
     writeFileSync(join(dir, 'program.mjs'), text);
-    expect(await runNode('program.mjs')).toMatch(expectedOutput);
+    expect(await runNode('service:web', 'program.mjs')).toMatch(expectedOutput);
   },
   30_000,
 );

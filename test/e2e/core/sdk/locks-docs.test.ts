@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
 
 const GUIDE_TEXT = readFileSync(
   new URL('../../../../docs/guides/locks.md', import.meta.url),
@@ -35,7 +35,7 @@ interface QueryResult {
 }
 
 let dir: string;
-let cluster: TestCluster;
+let cluster: DocsCluster;
 const db = {
   async query(sql: string, values: readonly unknown[] = []): Promise<QueryResult> {
     const args = ['-c', QUERY_SCRIPT, join(dir, 'reports.db'), sql, JSON.stringify(values)];
@@ -47,7 +47,7 @@ beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'rollcall-locks-'));
   await db.query('CREATE TABLE reports (name TEXT, text TEXT, token BIGINT)');
   await db.query("INSERT INTO reports VALUES ('daily', '', 0)");
-  cluster = await startTestCluster({ members: 1 });
+  cluster = await startDocsCluster();
 });
 
 afterAll(async () => {
@@ -74,7 +74,7 @@ const runExample = (text: string, client: Client, generateReport: ReportGenerato
   );
 
 test('the lock examples in the locks guide run their work and release the lock', async () => {
-  const client = cluster.connect();
+  const client = await cluster.connectAs('service:web');
   const abortedFlags: boolean[] = [];
   const generateReport: ReportGenerator = async (signal) => {
     abortedFlags.push(signal.aborted);
@@ -83,12 +83,14 @@ test('the lock examples in the locks guide run their work and release the lock',
   for (const text of [PLAIN_EXAMPLE!, MANUAL_EXAMPLE!, SEMAPHORE_EXAMPLE!, SEMAPHORE_EXAMPLE!])
     await runExample(text, client, generateReport);
   expect(abortedFlags).toEqual([false, false, false, false]);
-  await runExample(COUNTER_EXAMPLE!, client, generateReport);
+  const counterRole = await cluster.createPathRole('/counters');
+  await runExample(COUNTER_EXAMPLE!, await cluster.connectAs(counterRole), generateReport);
   await client.close();
 });
 
 test('the fencing token stops a holder that unknowingly lost its lock from overwriting newer data', async () => {
-  const [a, b] = [cluster.connect(), cluster.connect()];
+  const a = await cluster.connectAs('service:web');
+  const b = await cluster.connectAs('service:web');
   let resume!: (text: string) => void;
   const resumed = new Promise<string>((resolve) => {
     resume = resolve;
@@ -101,7 +103,7 @@ test('the fencing token stops a holder that unknowingly lost its lock from overw
     });
   });
   const rejection = expect(staleWrite).rejects.toThrow('another process holds the lock');
-  await b.admin.revokeSession(a.describe().sessions[0]!.id);
+  await cluster.admin.admin.revokeSession(a.describe().sessions[0]!.id);
   await runExample(FENCED_EXAMPLE!, b, async () => 'new');
   resume('old');
   await rejection;

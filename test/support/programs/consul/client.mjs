@@ -2,11 +2,18 @@
  * Test client for the npm package `consul`, which it loads from the working directory. It has the
  * same subcommands as go/main.go.
  */
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 
 const Consul = createRequire(`${process.cwd()}/`)('consul');
 const [subcommand, address, service, id, port] = process.argv.slice(2);
-const client = new Consul({ host: address.split(':')[0], port: Number(address.split(':')[1]) });
+const { ROLLCALL_CA: ca, ROLLCALL_TOKEN: token } = process.env;
+const security = ca && { secure: true, ca: readFileSync(ca), defaults: { token } };
+const client = new Consul({
+  host: address.split(':')[0],
+  port: Number(address.split(':')[1]),
+  ...security,
+});
 const logError = (error) => console.error(error.message);
 
 function follow() {

@@ -1,4 +1,5 @@
 """Test client for py-consul, with the same subcommands as go/main.go."""
+import os
 import signal
 import sys
 import time
@@ -41,4 +42,6 @@ def serve(client, service, name, port):
 
 subcommand, address, *rest = sys.argv[1:]
 host, port = address.split(":")
-{"follow": follow, "serve": serve}[subcommand](consul.Consul(host=host, port=int(port)), *rest)
+ca, token = os.environ.get("ROLLCALL_CA"), os.environ.get("ROLLCALL_TOKEN")
+security = {"scheme": "https", "verify": ca, "token": token} if ca else {}
+{"follow": follow, "serve": serve}[subcommand](consul.Consul(host=host, port=int(port), **security), *rest)
