@@ -102,7 +102,12 @@ test('the health check guide reports checks through the SDK and HTTP', TIMEOUT, 
     const source = `import { connect } from 'rollcall';
       const client = connect();
       ${findBlock(page, marker, 'js')}
-      console.log(JSON.stringify(await client.instances('web')));
+      // A probe reports its first result after the registration.
+      for await (const event of client.watchInstances('web')) {
+        const text = JSON.stringify(event);
+        console.log(text);
+        if (text.includes('"database"')) break;
+      }
       await client.close();`;
     expect(await runModule(shell, WEB, source)).toContain('"database"');
   }
