@@ -147,9 +147,11 @@ export const SLICE_MS_MAX = 10;
 export const BULK_CHANGE_EVENTS_MAX = 1_000;
 /**
  * Maximum number of rows in the history of all services. A row holds the changes of one service in
- * one minute, and takes about 600 bytes.
+ * one minute.
  */
 export const SERVICE_HISTORY_ROWS_MAX = 10_000;
+/** Approximate size of a row. A larger rollout step counts as several rows. */
+export const SERVICE_HISTORY_ROW_BYTES = 600;
 /** Maximum number of version tags that are read, and of rollout steps that are kept, per row. */
 export const SERVICE_HISTORY_SAMPLES_MAX = 8;
 /**

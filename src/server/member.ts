@@ -266,7 +266,10 @@ export class Member implements Service, TransportHandler {
   }
 
   serviceHistory: Service['serviceHistory'] = (service, principal) =>
-    this.core.parts.recent.services.read(qualifyName(resolveNamespaceRoot(principal), service));
+    this.core.parts.recent.services.read(
+      qualifyName(resolveNamespaceRoot(principal), service),
+      (path) => this.access.isVisibleByAcl(principal.identities, path),
+    );
   timeline: Service['timeline'] = (...args) => this.core.parts.recent.timeline(...args);
 
   changeMembers: Service['changeMembers'] = (request, timeoutMs, respond) => {

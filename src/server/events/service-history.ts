@@ -10,13 +10,15 @@ import { type BulkChangeKind, CHANGE_KIND_BY_REASON } from '../../model/cluster-
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
 import { CALLS_MINUTES } from '../../model/limits.js';
-import { parentPath } from '../../model/path.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import { parentPath, ROOT } from '../../model/path.js';
 import type { InstanceChanges, RolloutStep, ServiceHistory } from '../../model/service-history.js';
 import { DEPARTURE_REASONS } from '../../state/departed-instances.js';
 import type { ApplyResult, State } from '../../state/state-machine.js';
 import {
   COMMON_ATTRIBUTE_CHARACTERS_MAX,
   COMMON_ATTRIBUTE_DATA_BYTES_MAX,
+  SERVICE_HISTORY_ROW_BYTES,
   SERVICE_HISTORY_ROWS_MAX,
   SERVICE_HISTORY_SAMPLES_MAX,
 } from '../limits.js';
@@ -25,15 +27,23 @@ const MINUTE_MS = 60_000;
 
 type VersionList = 'versions' | 'earlierVersions';
 
+interface VersionSample {
+  readonly version: string;
+  /** The path of the instance, whose ACL decides who may see the version. */
+  readonly path: string;
+}
+
 interface Row {
+  /** Tells the service's namespace apart from an earlier one with the same name. */
+  readonly namespaceRevision: number;
   netChange: number;
   lowestChange: number;
   readonly revision: Revision;
   /** The number of instances whose version tag was read, for each list of versions. */
   readonly sampleCounts: Record<VersionList, number>;
-  readonly earlierVersions: string[];
+  readonly earlierVersions: VersionSample[];
   readonly changes: { [Kind in BulkChangeKind]?: InstanceChanges };
-  readonly versions: string[];
+  readonly versions: VersionSample[];
   readonly rolloutSteps: RolloutStep[];
 }
 
@@ -41,6 +51,8 @@ interface MinuteBucket {
   readonly time: number;
   /** The rows by service path. */
   readonly rows: Map<string, Row>;
+  /** The number of rows that it counts as against the limit. */
+  size: number;
 }
 
 export class ServiceHistories {
@@ -71,20 +83,39 @@ export class ServiceHistories {
       const kind = CHANGE_KIND_BY_REASON[DEPARTURE_REASONS[departureCause.cause]];
       const row = this.#getRow(parentPath(node.path)!, time);
       addChange(row, kind, time);
-      sampleVersion(row, 'earlierVersions', data);
+      sampleVersion(row, 'earlierVersions', node.path, data);
       if (kind === 'replaced')
-        sampleVersion(row, 'versions', this.#state.tree.get(node.path)?.data);
+        sampleVersion(row, 'versions', node.path, this.#state.tree.get(node.path)?.data);
     }
   }
 
-  /** Returns the history of a service, given its namespace-qualified name. */
-  read(service: string): ServiceHistory {
+  /**
+   * Returns the history of a service, given its namespace-qualified name. It has the versions only
+   * of the instances whose path is visible.
+   */
+  read(service: string, isVisible: (path: string) => boolean): ServiceHistory {
     const path = servicePath(service);
-    const minutes = this.#minutes.flatMap(({ time, rows }) => {
-      const row = rows.get(path);
-      return row === undefined ? [] : [{ time, ...row }];
-    });
+    const listVisible = (samples: readonly VersionSample[]) =>
+      samples.filter((sample) => isVisible(sample.path)).map(({ version }) => version);
+    const minutes = this.#listMinutes(path).map((minute) => ({
+      ...minute,
+      versions: listVisible(minute.versions),
+      earlierVersions: listVisible(minute.earlierVersions),
+    }));
     return { since: this.#since, instances: this.#state.tree.stat(path)?.childCount ?? 0, minutes };
+  }
+
+  #listMinutes(path: string): (Row & { readonly time: number })[] {
+    const namespaceRevision = this.#getNamespaceRevision(path);
+    return this.#minutes.flatMap(({ time, rows }) => {
+      const row = rows.get(path);
+      return row?.namespaceRevision === namespaceRevision ? [{ time, ...row }] : [];
+    });
+  }
+
+  #getNamespaceRevision(path: string): number {
+    const root = extractNamespaceRoot(path);
+    return root === ROOT ? 0 : (this.#state.tree.stat(root)?.createRevision ?? 0);
   }
 
   #recordCount({ type, path, data }: TreeEvent, time: number): void {
@@ -94,7 +125,7 @@ export class ServiceHistories {
     row.lowestChange = Math.min(row.lowestChange, row.netChange);
     if (type === 'deleted') return;
     addChange(row, 'joined', time);
-    sampleVersion(row, 'versions', data);
+    sampleVersion(row, 'versions', path, data);
   }
 
   #recordRollout({ type, path, data, revision }: TreeEvent, time: number): void {
@@ -102,7 +133,9 @@ export class ServiceHistories {
     const rollout = settings && parseRollout(settings);
     if (rollout === undefined) return;
     // Writes of other settings repeat the step, and so may the rollout itself.
-    const previous = this.#minutes.flatMap(({ rows }) => rows.get(path)?.rolloutSteps ?? []).at(-1);
+    const previous = this.#listMinutes(path)
+      .flatMap(({ rolloutSteps }) => rolloutSteps)
+      .at(-1);
     const { split, state, steps, reason } = rollout;
     const isRepeat =
       previous === undefined
@@ -114,18 +147,23 @@ export class ServiceHistories {
     const { rolloutSteps } = this.#getRow(path, time);
     rolloutSteps.push({ time, revision, split, state, steps, reason });
     if (rolloutSteps.length > SERVICE_HISTORY_SAMPLES_MAX) rolloutSteps.shift();
+    // The texts and the list of steps are bounded only by the size of the settings.
+    const bytes = 2 * (reason.length + split.tag.length + split.value.length) + 8 * steps.length;
+    this.#grow(Math.floor(bytes / SERVICE_HISTORY_ROW_BYTES));
   }
 
   #getRow(path: string, time: number): Row {
     const minuteStart = time - (time % MINUTE_MS);
     let bucket = this.#minutes.at(-1);
     if (bucket === undefined || bucket.time < minuteStart) {
-      bucket = { time: minuteStart, rows: new Map() };
+      bucket = { time: minuteStart, rows: new Map(), size: 0 };
       this.#minutes.push(bucket);
     }
     const existingRow = bucket.rows.get(path);
-    if (existingRow !== undefined) return existingRow;
+    const namespaceRevision = this.#getNamespaceRevision(path);
+    if (existingRow?.namespaceRevision === namespaceRevision) return existingRow;
     const row: Row = {
+      namespaceRevision,
       netChange: 0,
       lowestChange: 0,
       revision: this.#state.tree.revision,
@@ -136,9 +174,17 @@ export class ServiceHistories {
       rolloutSteps: [],
     };
     bucket.rows.set(path, row);
-    this.#rowCount++;
-    this.#evict(minuteStart - CALLS_MINUTES * MINUTE_MS);
+    this.#grow(1);
     return row;
+  }
+
+  /** Counts rows against the latest minute, unless it has just been evicted. */
+  #grow(rowCount: number): void {
+    const bucket = this.#minutes.at(-1);
+    if (bucket === undefined) return;
+    bucket.size += rowCount;
+    this.#rowCount += rowCount;
+    this.#evict(bucket.time - CALLS_MINUTES * MINUTE_MS);
   }
 
   /** Drops the minutes up to `expiredTime`, and then the oldest until the rows fit their limit. */
@@ -146,7 +192,7 @@ export class ServiceHistories {
     for (let oldest = this.#minutes[0]; oldest !== undefined; oldest = this.#minutes[0]) {
       if (oldest.time > expiredTime && this.#rowCount <= SERVICE_HISTORY_ROWS_MAX) return;
       this.#minutes.shift();
-      this.#rowCount -= oldest.rows.size;
+      this.#rowCount -= oldest.size;
       this.#since = Math.max(this.#since, oldest.time + MINUTE_MS);
     }
   }
@@ -156,10 +202,16 @@ function addChange({ changes }: Row, kind: BulkChangeKind, time: number): void {
   changes[kind] = { time: changes[kind]?.time ?? time, count: (changes[kind]?.count ?? 0) + 1 };
 }
 
-function sampleVersion(row: Row, list: VersionList, data: Uint8Array | undefined): void {
+function sampleVersion(
+  row: Row,
+  list: VersionList,
+  path: string,
+  data: Uint8Array | undefined,
+): void {
   if (data === undefined || data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
   if (row.sampleCounts[list]++ >= SERVICE_HISTORY_SAMPLES_MAX) return;
   const version = decodeSpec('', '', data)?.tags.version;
   if (!version || version.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
-  if (!row.versions.includes(version) && !row[list].includes(version)) row[list].push(version);
+  const isSame = (sample: VersionSample) => sample.version === version;
+  if (!row.versions.some(isSame) && !row[list].some(isSame)) row[list].push({ version, path });
 }

@@ -39,19 +39,27 @@ class Fixture {
     this.apply(remove(`/services/web/${id}`));
   }
 
-  setRollout(weight: number, state: Rollout['state'] = 'running'): void {
+  setRollout(weight: number, state: Rollout['state'] = 'running', reason = ''): void {
     const split = { tag: 'version', value: '2', weight, seed: 'x' };
-    const rollout = { ...INITIAL_ROLLOUT, split, state, steps: [5, 100], since: START };
+    const rollout = { ...INITIAL_ROLLOUT, split, state, steps: [5, 100], since: START, reason };
     const data = encodeSettings({ ...NO_SETTINGS, fields: toRolloutFields(rollout) });
     this.apply({ kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' });
   }
 
   points(calls: readonly Partial<CallsRow>[] = [], callsCompleteSince = 0) {
-    return buildPoints(START, calls as CallsRow[], callsCompleteSince, this.histories.read('web'));
+    return buildPoints(
+      START,
+      calls as CallsRow[],
+      callsCompleteSince,
+      this.histories.read('web', () => true),
+    );
   }
 
   markers(): string[] {
-    const markers = listHistoryMarkers(this.histories.read('web'), []);
+    const markers = listHistoryMarkers(
+      this.histories.read('web', () => true),
+      [],
+    );
     return markers.map(({ time, kind }) => `${Math.floor((time - START) / MINUTE)} ${kind}`);
   }
 }
@@ -116,10 +124,28 @@ test('minutes are dropped after an hour, and earlier if there are too many rows'
   fixture.minute = 60;
   const result = fixture.driver.apply(register('web', 'b', { isStatic: true }));
   fixture.histories.onApplied(result, START + 60 * MINUTE);
-  expect(fixture.histories.read('web')).toMatchObject({ since: START + MINUTE, minutes: [{}] });
+  expect(fixture.histories.read('web', () => true)).toMatchObject({
+    since: START + MINUTE,
+    minutes: [{}],
+  });
   const events = Array.from({ length: SERVICE_HISTORY_ROWS_MAX }, (_, i) => {
     return { ...result.events[0]!, path: `/services/s${i}/a` };
   });
   fixture.histories.onApplied({ ...result, events }, START + 61 * MINUTE);
-  expect(fixture.histories.read('web')).toMatchObject({ since: START + 61 * MINUTE, minutes: [] });
+  expect(fixture.histories.read('web', () => true)).toMatchObject({
+    since: START + 61 * MINUTE,
+    minutes: [],
+  });
+});
+
+test('a rollout step with a long reason counts as several rows', () => {
+  const fixture = new Fixture();
+  fixture.setRollout(5);
+  for (fixture.minute = 1; fixture.minute <= 10; fixture.minute++)
+    for (let i = 0; i < 8; i++) fixture.setRollout(i, 'returned', 'x'.repeat(60_000));
+  const { since, minutes } = fixture.histories.read('web', () => true);
+  const steps = minutes.flatMap(({ rolloutSteps }) => rolloutSteps);
+  expect(steps.length).toBeGreaterThan(0);
+  expect(steps.length * 2 * 60_000).toBeLessThanOrEqual(SERVICE_HISTORY_ROWS_MAX * 600);
+  expect(since).toBeGreaterThan(START);
 });
