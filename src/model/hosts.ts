@@ -25,8 +25,10 @@ export function groupAgentSessions<Session extends { readonly label: string }>(
   const sessionsByHost = new Map<string, Session[]>();
   for (const session of sessions) {
     const host = parseAgentLabel(session.label);
-    if (host !== undefined)
-      sessionsByHost.set(host, [...(sessionsByHost.get(host) ?? []), session]);
+    if (host === undefined) continue;
+    const hostSessions = sessionsByHost.get(host);
+    if (hostSessions === undefined) sessionsByHost.set(host, [session]);
+    else hostSessions.push(session);
   }
   return sessionsByHost;
 }
