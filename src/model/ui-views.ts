@@ -279,6 +279,8 @@ export interface ServiceView extends WithViewMetadata {
   readonly departures: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */
   readonly callers: readonly CallerRow[];
+  /** Set if the service has more callers than are listed. */
+  readonly hasMoreCallers?: boolean;
   /** The services that this service watches. Present only if the query has `links=true`. */
   readonly dependencies?: { readonly services: readonly string[]; readonly isTruncated: boolean };
   /** Members that did not return call statistics. */

@@ -47,6 +47,9 @@ export function CallersTab({ view }: { readonly view: ServiceView }) {
           </tbody>
         </table>
       )}
+      {view.hasMoreCallers && (
+        <p class="pages">Only {callers.length} callers are shown, those that are behind first.</p>
+      )}
     </>
   );
 }
@@ -60,6 +63,7 @@ function Dependencies({ view }: { readonly view: ServiceView }) {
       <div>
         <h2>Services that call {service.name}</h2>
         <ServiceLinks names={callingServices} />
+        {view.hasMoreCallers && <p class="faint">This list may be incomplete.</p>}
       </div>
       <div>
         <h2>Services that {service.name} calls</h2>

@@ -24,27 +24,20 @@ const SettingsForm = lazy(async () => (await import('./settings-form.js')).Setti
 export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
   const links = tab === 'callers' ? 'true' : '';
-  const query = {
-    name,
-    find,
-    state,
-    tag,
-    zone,
-    from,
-    links,
-    graphs: tab === 'graphs' ? 'true' : '',
-  };
+  const graphs = tab === 'graphs' ? 'true' : '';
+  const query = { name, find, state, tag, zone, from, links, graphs };
   const { view, isPrevious } = useView('service', query, name);
   if (view === undefined) return <Loading />;
   const { service, departures, callers } = view;
   const level = getHealthLevel(service);
+  const more = view.hasMoreCallers ? '+' : '';
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${formatInteger(service.instances)}`],
     ['graphs', 'Graphs'],
     ['departures', `Departures ${formatInteger(departures.length)}`],
     ...(callers === undefined
       ? []
-      : [['callers', `Callers ${formatInteger(callers.length)}`] as const]),
+      : [['callers', `Callers ${formatInteger(callers.length)}${more}`] as const]),
     ['settings', 'Settings'],
   ];
   return (

@@ -130,11 +130,11 @@ export async function findSlowServices(
 export function getLastHour(
   source: ViewDataSource,
   service: string,
-): Promise<Pick<CallsResponse, 'minutes' | 'incompleteMembers'>> {
+): Promise<Pick<CallsResponse, 'minutes' | 'incompleteMembers' | 'unreachableMembers'>> {
   return source.cached(`last hour of ${service}`, async () => {
     const response = await source.queryLocalMember('Calls', { service, minutes: CALLS_MINUTES });
-    const { minutes = [], incompleteMembers = [] } = response ?? {};
-    return { minutes, incompleteMembers };
+    const { minutes = [], incompleteMembers = [], unreachableMembers = [] } = response ?? {};
+    return { minutes, incompleteMembers, unreachableMembers };
   });
 }
 

@@ -17,7 +17,7 @@ const ADDRESS_PREFIX = 'ip:';
 
 type CallerFields = Pick<
   ServiceView,
-  'callers' | 'dependencies' | 'unreachableMembers' | 'accessNotice'
+  'callers' | 'hasMoreCallers' | 'dependencies' | 'unreachableMembers' | 'accessNotice'
 >;
 
 /** The links are optional, because they take a pass over the catalog and over all callers. */
@@ -26,7 +26,7 @@ export async function buildCallers(
   service: string,
   { withLinks }: { readonly withLinks: boolean },
 ): Promise<CallerFields> {
-  const page = await queryCallers(source, { service, limit: UI_ROWS_MAX });
+  const page = await queryCallers(source, { service, limit: UI_ROWS_MAX + 1 });
   if (page === undefined) {
     const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
     return { callers: [], unreachableMembers: [], accessNotice };
@@ -38,6 +38,7 @@ export async function buildCallers(
     .map((caller) => toCallerRow(caller, getServices(caller)));
   return {
     callers,
+    ...(page.callers.length > UI_ROWS_MAX && { hasMoreCallers: true }),
     ...(withLinks && { dependencies: await findDependencies(source, service, getServices) }),
     unreachableMembers: page.unreachableMembers,
     accessNotice: '',
@@ -68,13 +69,18 @@ async function createServiceLookup(source: ViewDataSource): Promise<ServiceLooku
     owned.filter(({ session }) => session !== NO_SESSION),
     ({ session }) => labels.get(session) || session,
   );
+  // Thousands of instances and callers may share one label, so each list is computed only once.
+  const servicesByClient = new Map(
+    [...ownedByClient].map(([client, rows]) => [
+      client,
+      [...new Set(rows.map(({ instance }) => instance.service))],
+    ]),
+  );
   const allServices = new Set(owned.map(({ instance }) => instance.service));
   return ({ session, label }) => {
     // An agent watches for every program on its host, so the calling service is unknown.
     if (parseAgentLabel(label) !== undefined) return [];
-    const rows = ownedByClient.get(label || session);
-    if (rows === undefined) return allServices.has(label) ? [label] : [];
-    return [...new Set(rows.map(({ instance }) => instance.service))];
+    return servicesByClient.get(label || session) ?? (allServices.has(label) ? [label] : []);
   };
 }
 

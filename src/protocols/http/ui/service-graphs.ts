@@ -28,6 +28,8 @@ export async function buildServiceGraphs(
     getFailingSince(source, reason === 'calls_failing' ? [name] : []),
   ]);
   const gap = toStatsGap(calls.incompleteMembers, start);
+  // A member that does not respond may have the calls of any minute.
+  const completeSince = calls.unreachableMembers.length > 0 ? source.time : (gap?.until ?? 0);
   const rolloutRevisions = new Set<number>(
     history.minutes.flatMap(({ rolloutSteps }) => rolloutSteps.map(({ revision }) => revision)),
   );
@@ -46,7 +48,7 @@ export async function buildServiceGraphs(
     ),
   ];
   return {
-    points: buildPoints(start, calls.minutes, gap?.until ?? 0, history),
+    points: buildPoints(start, calls.minutes, completeSince, history),
     markers: markers
       .filter(({ time }) => time >= start)
       .sort((a, b) => b.time - a.time)

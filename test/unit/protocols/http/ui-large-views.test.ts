@@ -1,0 +1,66 @@
+/** Tests the web UI's callers and graphs with many callers, and with a member that is down. */
+import { expect, test } from 'vitest';
+import type { ServiceRow } from '../../../../src/model/ui-views.js';
+import { UI_ROWS_MAX } from '../../../../src/protocols/http/limits.js';
+import { buildCallers } from '../../../../src/protocols/http/ui/callers-view.js';
+import type { ViewDataSource } from '../../../../src/protocols/http/ui/data-source.js';
+import { buildServiceGraphs } from '../../../../src/protocols/http/ui/service-graphs.js';
+
+const NO_OTHER_MEMBERS = async () => ({ responses: [], unreachableMembers: [] });
+
+/** Returns a source with `count` instances of shop and as many callers, all with one label. */
+function createCallerSource(count: number, onInstanceRead = () => {}): ViewDataSource {
+  const instance = {
+    id: 'a',
+    get service() {
+      onInstanceRead();
+      return 'shop';
+    },
+  };
+  const caller = { name: 'v2', label: 'v2', state: 'current', identities: [], services: ['web'] };
+  return {
+    getCatalog: async () => ({ services: new Map([['shop', Array(count).fill(instance)]]) }),
+    read: async ({ queries }: { queries: unknown[] }) => {
+      return { results: queries.map(() => ({ type: 'stat', stat: { owner: 1 } })) };
+    },
+    readIfAllowed: async () => ({ sessions: [{ id: 1, label: 'v2' }], more: false }),
+    queryLocalMember: async (_: string, { limit }: { limit: number }) => {
+      return { callers: Array(Math.min(count, limit)).fill(caller) };
+    },
+    queryOtherMembers: NO_OTHER_MEMBERS,
+  } as unknown as ViewDataSource;
+}
+
+test('linking callers that share a label reads each instance a constant number of times', async () => {
+  let reads = 0;
+  const source = createCallerSource(500, () => reads++);
+  const { dependencies } = await buildCallers(source, 'shop', { withLinks: true });
+  expect(dependencies?.services).toEqual(['web']);
+  expect(reads).toBeLessThan(10 * 500);
+});
+
+test.each([
+  [UI_ROWS_MAX, undefined],
+  [UI_ROWS_MAX + 1, true],
+])('with %i callers, hasMoreCallers is %s', async (count, expected) => {
+  const view = await buildCallers(createCallerSource(count), 'web', { withLinks: false });
+  expect([view.callers.length, view.hasMoreCallers]).toEqual([UI_ROWS_MAX, expected]);
+});
+
+test.each([
+  [[], 0],
+  [['b'], undefined],
+])('with unreachable members %j, a minute without calls has the rate %s', async (members, rate) => {
+  const source = {
+    time: 7_200_000,
+    viewer: {},
+    service: { serviceHistory: () => ({ since: 0, instances: 0, minutes: [] }) },
+    cached: (_key: string, load: () => unknown) => load(),
+    readIfAllowed: async () => undefined,
+    queryLocalMember: async (name: string) =>
+      name === 'Calls' ? { unreachableMembers: members } : undefined,
+    queryOtherMembers: NO_OTHER_MEMBERS,
+  } as unknown as ViewDataSource;
+  const { points } = await buildServiceGraphs(source, { name: 'web' } as ServiceRow, []);
+  expect(points[0]!.perSecond).toBe(rate);
+});
