@@ -71,8 +71,13 @@ export function buildHref(page: Page, names: readonly string[] = [], query: Quer
 
 const hash = signal(location.hash);
 addEventListener('hashchange', () => {
-  hash.value = location.hash;
+  // Every write goes to the route's namespace. A reload ensures that no open dialog, Undo button or
+  // cached view of one namespace acts on another.
+  if (getNamespace(location.hash) === getNamespace(hash.peek())) hash.value = location.hash;
+  else location.reload();
 });
+
+const getNamespace = (text: string): string => parseRoute(text.slice(1)).query.namespace ?? '';
 
 export const currentRoute = computed(() => parseRoute(hash.value.slice(1)));
 

@@ -149,3 +149,21 @@ test('the settings form rejects invalid values, and saves its edits without losi
   expect(fields).toEqual({ 'x-team': 'a', 'retry.maxAttempts': '2' });
   expect(browserErrors).toEqual([]);
 });
+
+test('a dialog does not stay open when Back leads to another namespace', async () => {
+  const { client, cluster, open } = uiFixture();
+  await client.admin.createNamespace('staging');
+  await using staging = connect(cluster.endpoints, { namespace: 'staging' });
+  await client.register('pay', { port: 80, address: '10.0.0.1' }, { id: 'in-default' });
+  await staging.register('pay', { port: 80, address: '10.0.0.2' }, { id: 'in-staging' });
+  const { page } = await open('services/pay');
+  await page.getByText('in-default').first().waitFor();
+  await page.goto(`${page.url()}?tab=settings&namespace=staging`);
+  await page.locator('header').getByText('staging').waitFor();
+  await page.getByLabel('expected').fill('9');
+  await button(page, 'Review and save').click();
+  await page.getByRole('dialog').waitFor();
+  await page.evaluate('history.back()');
+  await page.getByText('in-default').first().waitFor();
+  expect(await page.getByRole('dialog').count()).toBe(0);
+});
