@@ -130,6 +130,8 @@ export interface OverviewView extends WithViewMetadata {
   readonly counts: InstanceStateCounts;
   /** Call statistics across all services. Undefined if no caller reports any. */
   readonly calls?: CallStatsSummary;
+  /** Up to three services with failed calls, those with the most first. They may be healthy. */
+  readonly mostFailures: readonly { readonly name: string; readonly failedShare: number }[];
   /**
    * Members that did not return call statistics. The calls reported to them are missing from the
    * totals.

@@ -10,7 +10,7 @@ import type {
 import { Command } from './cli-command.js';
 import { EventList, getEventIcon } from './event-list.js';
 import { CallStatsPanel, getVisibleCounts } from './health-display.js';
-import { formatCount, formatInteger } from './number-format.js';
+import { formatCount, formatInteger, formatPercent } from './number-format.js';
 import { buildHref, currentRoute, routeToHref } from './router.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Since } from './time-display.js';
@@ -45,6 +45,7 @@ export function OverviewPage() {
         <section class="card">
           <h2>Calls</h2>
           <CallStatsPanel calls={view.calls} unreachableMembers={view.callsUnreachableMembers} />
+          <MostFailures services={view.mostFailures} />
         </section>
       </div>
       <section>
@@ -135,6 +136,20 @@ function IssueLine({ issue }: { readonly issue: HealthIssue }) {
         <Icon name="next" />
       </span>
     </a>
+  );
+}
+
+function MostFailures({ services }: { readonly services: OverviewView['mostFailures'] }) {
+  if (services.length === 0) return null;
+  return (
+    <p class="most-failures">
+      Most failed calls:
+      {services.map(({ name, failedShare }) => (
+        <a key={name} href={buildHref('services', [name])}>
+          <bdi>{name}</bdi> ({formatPercent(failedShare)})
+        </a>
+      ))}
+    </p>
   );
 }
 

@@ -68,7 +68,8 @@ test('a failing canary is listed, compared with the old version, paused, resumed
   await caller.close();
   const { page, browserErrors } = await open('services');
   await page.getByText('rolling out: version=8 at 25 %').waitFor();
-  await page.getByRole('link', { name: 'web', exact: true }).click();
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await page.locator('.most-failures').getByRole('link', { name: /^web / }).click();
   const panel = page.locator('.split');
   await panel.getByText('No process drives this rollout').waitFor();
   expect(await panel.locator('[aria-current=step]').innerText()).toContain('25 %');

@@ -247,6 +247,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       services: rows.length,
       counts: makeCounts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
       calls: makeCallStats(1_204, scene.isDegraded ? 18 : 0),
+      mostFailures: scene.isDegraded ? [{ name: 'web', failedShare: 0.02 }] : [],
       callsUnreachableMembers: scene.isDegraded ? ['r3'] : [],
       failureTolerance: 'The cluster survives 1 member failure.',
       events: makeEventRows(scene),

@@ -1,7 +1,12 @@
 /** Builds the web UI's overview: current problems, when they began, and recent changes. */
 import { compareHealth } from '../../../model/service-health.js';
 import type { HealthIssue, OverviewView, ServiceRow } from '../../../model/ui-views.js';
-import { findSlowServices, getFailingSince, getRecentCallStats } from './call-stats.js';
+import {
+  findSlowServices,
+  getFailingSince,
+  getRecentCallStats,
+  type RecentCallStats,
+} from './call-stats.js';
 import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './cluster-view.js';
 import type { ViewDataSource } from './data-source.js';
 import { RECENT_WINDOW_MS } from './departed-instances.js';
@@ -9,6 +14,7 @@ import { getEventsSince, toEventRow } from './events-view.js';
 import { listAllServices, sumCounts, toHealthIssue } from './service-list-view.js';
 
 const LINES_MAX = 50;
+const MOST_FAILURES_MAX = 3;
 
 export async function buildOverview(source: ViewDataSource): Promise<Omit<OverviewView, 'frame'>> {
   const [services, calls, clusterStatus, recentEvents] = await Promise.all([
@@ -40,11 +46,30 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     // Draining and starting instances are counted under their own states, not as missing.
     counts: { ...sumCounts(services), missing: sum(services.map(countUnregistered)) },
     ...(calls.all && { calls: calls.all }),
+    mostFailures: listMostFailures(services, calls),
     callsUnreachableMembers: calls.unreachableMembers,
     failureTolerance: describeFailureTolerance(clusterStatus),
     events: recentEvents.events.slice(0, LINES_MAX).map(toEventRow),
     accessNotice: recentEvents.hiddenNotice,
   };
+}
+
+/**
+ * Returns the services with the most failed calls. A failing canary with a small traffic share
+ * leaves its service healthy, so the list of problems does not name it.
+ */
+function listMostFailures(
+  services: readonly ServiceRow[],
+  { byName }: RecentCallStats,
+): OverviewView['mostFailures'] {
+  return services
+    .flatMap(({ name }) => {
+      const calls = byName.get(name);
+      return calls === undefined || calls.failures === 0 ? [] : [{ name, calls }];
+    })
+    .sort((a, b) => b.calls.failures - a.calls.failures)
+    .slice(0, MOST_FAILURES_MAX)
+    .map(({ name, calls }) => ({ name, failedShare: calls.failedShare }));
 }
 
 const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
