@@ -13,7 +13,7 @@ import { RollcallError } from '../../../model/errors.js';
 import type { Instance } from '../../../model/instance.js';
 import type { InstanceRow, ServiceView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
-import { getRecentCallStats, type RecentCallStats } from './call-stats.js';
+import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import { buildCallers } from './callers-view.js';
 import type { ViewDataSource } from './data-source.js';
 import { listDepartures } from './departed-instances.js';
@@ -49,8 +49,9 @@ export async function buildServiceView(
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
-  const since = service.counts.since || (departures[0]?.time ?? 0);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
+  const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
+  const since = failingSince.get(name) ?? (service.counts.since || (departures[0]?.time ?? 0));
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
     instances: await toInstanceRows(source, page, calls),

@@ -46,3 +46,19 @@ test('the overview names the three services with the most failed calls, even if 
     expect(issues.map(({ label }) => label)).not.toContain('FAILING');
   });
 });
+
+test('the overview and the service page date failing calls from their start, not from the registration', async () => {
+  const { harness, fetchView, register, reportCalls } = await start();
+  await register('web');
+  const registered = (await fetchView('service', 'name=web')).service.since;
+  await harness.time.advance(120_000);
+  await reportCalls('web', 100);
+  await refreshUntil(harness, async () => {
+    const { issues } = await fetchView('overview');
+    const { service } = await fetchView('service', 'name=web');
+    expect(service.since).toBeGreaterThan(registered);
+    expect(issues).toContainEqual(
+      expect.objectContaining({ label: 'FAILING', since: service.since }),
+    );
+  });
+});
