@@ -120,6 +120,8 @@ export interface EventRow {
   readonly reason: string;
   /** The UI route with more details. Empty if there is none. */
   readonly route: string;
+  /** Set if a health check passes again, or maintenance has ended. */
+  readonly isRecovery?: true;
 }
 
 export interface OverviewView extends WithViewMetadata {

@@ -30,7 +30,8 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   warning: 'risk',
   error: 'broken',
 };
-export const getEventIcon = (kind: string): IconName => ICON_BY_KIND[kind] ?? 'note';
+export const getEventIcon = ({ kind, isRecovery }: EventRow): IconName =>
+  isRecovery ? 'healthy' : (ICON_BY_KIND[kind] ?? 'note');
 
 interface EventListProps {
   readonly list: readonly EventRow[];
@@ -65,12 +66,13 @@ export function EventList({ list, subject }: EventListProps) {
 
 type EventItemProps = EventRow & { readonly day: string | undefined };
 
-function EventItem({ time, kind, text, actor, reason, route, day }: EventItemProps) {
+function EventItem(event: EventItemProps) {
+  const { time, kind, text, actor, reason, route, day } = event;
   return (
     <li>
       {day && <h3>{day}</h3>}
       <time dateTime={new Date(time).toISOString()}>{formatTimeOfDay(time)}</time>
-      <Icon name={getEventIcon(kind)} />
+      <Icon name={getEventIcon(event)} />
       <b class="kind">{kind}</b>
       <span class="text">
         <bdi>{text}</bdi>

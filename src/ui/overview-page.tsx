@@ -207,11 +207,11 @@ const ICONS_BY_SEVERITY: readonly IconName[] = [
 function toTimelineMarkers(events: readonly EventRow[], windowStartMs: number) {
   const bucketMs = isNarrow.matches ? BUCKET_MS_NARROW : BUCKET_MS;
   const buckets = new Map<number, IconName[]>();
-  for (const { time, kind } of events) {
-    const bucketMidpointMs = (Math.floor(time / bucketMs) + 0.5) * bucketMs;
+  for (const event of events) {
+    const bucketMidpointMs = (Math.floor(event.time / bucketMs) + 0.5) * bucketMs;
     const bucketTime = Math.min(bucketMidpointMs, windowStartMs + TIMELINE_WINDOW_MS);
     if (bucketTime > windowStartMs)
-      buckets.set(bucketTime, [...(buckets.get(bucketTime) ?? []), getEventIcon(kind)]);
+      buckets.set(bucketTime, [...(buckets.get(bucketTime) ?? []), getEventIcon(event)]);
   }
   return [...buckets].map(([time, icons]) => {
     const icon = ICONS_BY_SEVERITY.find((candidate) => icons.includes(candidate)) ?? icons[0]!;

@@ -99,7 +99,18 @@ export function toEventRow(event: TimelineEvent): EventRow {
   const [actor, reason] =
     event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
   const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
-  return { id: getEventKey(event), time, kind, text, actor, reason, route: getEventRoute(event) };
+  const row = {
+    id: getEventKey(event),
+    time,
+    kind,
+    text,
+    actor,
+    reason,
+    route: getEventRoute(event),
+  };
+  // An event without an instance ID sums several checks, of which some may still fail.
+  const isRecovery = event.type === 'health' && event.id !== '' && event.status === 'passing';
+  return isRecovery ? { ...row, isRecovery } : row;
 }
 
 function getEventKey(event: TimelineEvent): string {
