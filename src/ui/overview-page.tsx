@@ -175,9 +175,11 @@ function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) 
         ))}
       </dl>
       <div class="proportions" aria-hidden="true">
-        {visibleCounts.map(([key, count]) => (
-          <i key={key} class={key} style={{ flexGrow: count }} />
-        ))}
+        {visibleCounts
+          .filter(([, count]) => count > 0)
+          .map(([key, count]) => (
+            <i key={key} class={key} style={{ flexGrow: count }} />
+          ))}
       </div>
     </>
   );

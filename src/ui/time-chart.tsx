@@ -136,7 +136,7 @@ function buildOptions(
   return {
     width: container.clientWidth,
     height: HEIGHT,
-    padding: [20, 16, 0, 0],
+    padding: [20, 20, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'service' } },
     scales: {
