@@ -59,7 +59,9 @@ async function expectAccessible(page: Page): Promise<void> {
 test('a failing canary is listed, compared with the old version, paused, resumed and rolled back', async () => {
   const { client, cluster, open } = uiFixture();
   const settings = await startCanary('web');
-  const caller = connect(cluster.endpoints);
+  // A follower may still serve the previous weight, whose calls do not count for this step.
+  const { clientAddress } = cluster.member(await cluster.untilLeader());
+  const caller = connect(clientAddress, { tls: false, learnMembers: false });
   const web = await caller.discover('web').ready({ min: 3 });
   for (let i = 0; i < 400; i++) {
     const call = web.acquire();
