@@ -151,7 +151,8 @@ test('the web UI renders untrusted text literally, never as HTML, and without ov
   await client.create(`/strange/${encodeURIComponent('<b>')}`, text);
   const { page, browserErrors } = await open('services/strange?open=x');
   page.on('dialog', () => browserErrors.push('a dialog'));
-  await page.getByText('onerror=alert').waitFor();
+  await page.getByText(text, { exact: true }).waitFor();
+  await page.getByText(`note=${text}`).waitFor();
   expect(await measureHorizontalOverflow(page)).toBe(0);
   await page.setViewportSize(NARROW_VIEWPORT);
   expect(await measureHorizontalOverflow(page)).toBe(0);
