@@ -10,5 +10,8 @@ export const UI_ACTOR = 'web-ui';
  * Returns a short actor name: "ann" for "token:ann", and "root@vm" for "root@vm as ip:10.0.0.1".
  */
 export function formatActor(actor: string): string {
-  return actor.replace(new RegExp(`^${UI_ACTOR} as `), '').replace(/ as ip:\S+$/, '').replace(/^(token|ip):/, '');
+  return actor
+    .replace(new RegExp(`^${UI_ACTOR} as `), '')
+    .replace(/ as ip:\S+$/, '')
+    .replace(/^(token|ip):/, '');
 }

@@ -51,14 +51,17 @@ export async function writeValue(
   { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
 ): Promise<WriteResult> {
   const isNew = revision === undefined;
-  const response = await request(nodeApiPath(path, { actor: UI_ACTOR, reason, parents: isNew ? 'true' : '' }), {
-    method: 'PUT',
-    headers: {
-      'content-type': 'application/octet-stream',
-      ...(isNew ? { 'if-none-match': '*' } : { 'if-match': `"${revision}"` }),
+  const response = await request(
+    nodeApiPath(path, { actor: UI_ACTOR, reason, parents: isNew ? 'true' : '' }),
+    {
+      method: 'PUT',
+      headers: {
+        'content-type': 'application/octet-stream',
+        ...(isNew ? { 'if-none-match': '*' } : { 'if-match': `"${revision}"` }),
+      },
+      body,
     },
-    body,
-  });
+  );
   return response.json();
 }
 

@@ -271,7 +271,8 @@ function ValueHistory({ view, value }: { readonly view: TreeView; readonly value
         })}
       </ol>
       <p class="faint">
-        Older versions are not retained, and those that a program replaced within ten seconds may be omitted.
+        Older versions are not retained, and those that a program replaced within ten seconds may be
+        omitted.
       </p>
     </aside>
   );

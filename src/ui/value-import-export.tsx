@@ -321,7 +321,10 @@ async function undoImport(changes: readonly AppliedWrite[]): Promise<void> {
       if (before !== undefined) await writeValue(path, before, { revision, reason });
       else {
         const headers = { 'if-match': `"${revision}"` };
-        await request(nodeApiPath(path, { actor: UI_ACTOR, reason }), { method: 'DELETE', headers });
+        await request(nodeApiPath(path, { actor: UI_ACTOR, reason }), {
+          method: 'DELETE',
+          headers,
+        });
       }
     }
     showToast({ text: `The import of ${formatCount(changes.length, 'node')} was undone.` });
