@@ -31,7 +31,7 @@ export function DocsPage() {
       </section>
       <section>
         <h2>Command line</h2>
-        <Command text="rollcall --help --all" />
+        <Command text="rollcall help --all" />
       </section>
     </>
   );
