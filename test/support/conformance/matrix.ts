@@ -179,11 +179,22 @@ async function applySituations(
       for (const step of steps)
         await putToConsul(listeners, MANAGED_STEP_PATHS[step](consulIdFor(situation, id)));
     for (const id of situation.drained ?? []) await client.admin.drain(service, id);
-    for (const id of situation.deregistered ?? []) await client.deregister(service, id);
-    for (const id of situation.timedOut ?? [])
-      await register(listeners, situation, id, { ...updates[id], ttlMs: SHORT_TTL_MS });
+    for (const id of situation.deregistered ?? [])
+      await client.deregister(service, id).catch(ignoreIfAppliedEarlier);
   };
-  await Promise.all(situations.map(apply));
+  // One at a time, because every change also updates the open streams in this process. On a slow
+  // machine, a request that waited behind all the others would time out.
+  for (const situation of situations) await apply(situation);
+  const shortenTtls = async (situation: Situation): Promise<void> => {
+    for (const id of situation.timedOut ?? [])
+      await register(listeners, situation, id, { ...situation.updates?.[id], ttlMs: SHORT_TTL_MS });
+  };
+  await Promise.all(situations.map(shortenTtls));
+}
+
+/** A deregistration that was resent after a timeout finds the instance already removed. */
+function ignoreIfAppliedEarlier(error: unknown): void {
+  expect(error).toMatchObject({ code: 'NO_NODE', outcome: 'unknown' });
 }
 
 /**
