@@ -31,7 +31,7 @@ import {
 import { listOf, structCodec, taggedUnionCodec } from './struct-codec.js';
 
 /** The peer protocol version. Increment it for every change that older members cannot read. */
-export const PEER_PROTOCOL_VERSION = 6;
+export const PEER_PROTOCOL_VERSION = 7;
 
 export function encodeHello(hello: PeerHello): Uint8Array {
   const writer = new ByteWriter(128);
@@ -258,6 +258,9 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     role: oneOf('leader', 'follower', 'candidate', 'learner', 'quarantined'),
     disk: oneOf('ok', 'stalled'),
     hasClients: FLAG,
+    sessionStreams: COUNT,
+    isOverloaded: FLAG,
+    hasQuorum: FLAG,
     term: COUNT,
     commitIndex: COUNT,
     appliedIndex: COUNT,

@@ -192,6 +192,11 @@ export interface StreamRequest {
    * session. At most 256 bytes.
    */
   readonly label: string;
+  /**
+   * If true, the client is moving to another member. The member ends the stream without starting
+   * the session's grace period, and ignores the rest of this message.
+   */
+  readonly leaving: boolean;
 }
 
 export interface PollInterval {
@@ -293,14 +298,18 @@ export interface StreamItem {
   readonly watch: StreamWatchResponse | undefined;
   /** Acknowledges the touch (session heartbeat) with this number. */
   readonly touched: number | undefined;
-  /** All watches on this stream have received every event up to this revision. */
+  /**
+   * All watches on this stream have received every event up to this revision. Sent after a watch
+   * has started, and then every 3 s.
+   */
   readonly bookmark: number | undefined;
   readonly stale: Stale | undefined;
   readonly live: number | undefined;
   readonly ended: SessionEnded | undefined;
   /**
-   * Keepalive sent after 250 ms of silence while a request is pending, to show that the member is
-   * alive.
+   * Keepalive, which distinguishes a busy member from a hung one. It is sent when a request has
+   * waited for 250 ms, or a touch for a sixteenth of the session timeout (250 to 625 ms). After a
+   * message that ends with `progress` or `stale`, the next one may take 3 s.
    */
   readonly progress: boolean | undefined;
   /**
@@ -309,6 +318,11 @@ export interface StreamItem {
    * have a role.
    */
   readonly members: MemberAddresses | undefined;
+  /**
+   * Asks the client to move to the member at this HOST:PORT, which has far fewer clients. The
+   * client may ignore it.
+   */
+  readonly moveTo: string | undefined;
   /** Name of the oneof field that is set. */
   readonly item?:
     | 'response'
@@ -319,7 +333,8 @@ export interface StreamItem {
     | 'live'
     | 'ended'
     | 'progress'
-    | 'members';
+    | 'members'
+    | 'moveTo';
 }
 
 export interface MemberAddresses {

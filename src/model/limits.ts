@@ -115,12 +115,10 @@ export const MASS_DISCONNECT_SHARE = 0.3;
  */
 export const MASS_DISCONNECT_SESSIONS_MIN = 20;
 /**
- * If this many sessions have attached to a new connection since a session's last touch, a member
- * has failed, and that session's client may still wait in the accept queue of another (contract S8).
+ * Maximum time by which overload postpones the expiry of a session or a TTL, so that a flood cannot
+ * keep dead instances listed (contract S19).
  */
-export const MASS_RECONNECT_SESSIONS_MIN = 500;
-/** A mass reconnect has ended once no session has been attached or opened for this long. */
-export const MASS_RECONNECT_QUIET_MS = 1_000;
+export const EXPIRY_POSTPONEMENT_MS_MAX = 30_000;
 /**
  * Timed-out instances (suspects) are served to clients as a last resort when at least this many
  * instances of one service time out within SUSPECT_BURST_WINDOW_MS.

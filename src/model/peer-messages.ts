@@ -201,6 +201,12 @@ export interface MemberStatus extends MemberDescription {
    * immediately.
    */
   readonly hasClients: boolean;
+  /** Number of session streams, which the members balance among each other. */
+  readonly sessionStreams: number;
+  /** True if clients may be waiting for the member. The leader then postpones expiry. */
+  readonly isOverloaded: boolean;
+  /** True if a leader with a quorum has recently confirmed the member. */
+  readonly hasQuorum: boolean;
   readonly term: Term;
   readonly commitIndex: Index;
   readonly appliedIndex: Index;

@@ -31,6 +31,38 @@ export const CHECK_HEARTBEATS_PER_MESSAGE_MAX = 250;
  */
 export const EXPIRIES_PER_TICK_MAX = 200;
 
+// ---- Overload ----
+/** Event loop utilization from which a member counts as saturated. */
+export const SATURATED_UTILIZATION = 0.9;
+/**
+ * Time over which the utilization is measured. It spans several CPU periods of a container, and is
+ * well below the default grace period.
+ */
+export const UTILIZATION_WINDOW_MS = 500;
+/** Maximum number of handshakes of one class in a batch, which takes a few milliseconds to apply. */
+export const HANDSHAKE_BATCH_MAX = 256;
+/** While sessions reattach, a saturated member opens one new session for this many of them. */
+export const ATTACHES_PER_OPEN = 4;
+/** Number of new sessions that a batch admits in any case. */
+export const OPENS_PER_BATCH_MIN = 2;
+/**
+ * Maximum number of queued handshakes of each class. Waiting costs a member less than a retry, so
+ * the queues hold several seconds of them.
+ */
+export const HANDSHAKES_QUEUED_MAX = { attach: 8_192, open: 1_024 } as const;
+/** Retry delay for a handshake that found its queue full. */
+export const HANDSHAKE_RETRY_AFTER_MS = 2_000;
+
+// ---- Rebalancing of clients ----
+/** Interval at which a member asks clients to move. The peers report their counts in between. */
+export const REBALANCE_INTERVAL_MS = 1_000;
+/** Share of its session streams that a member moves per interval. A move costs many heartbeats. */
+export const REBALANCE_SHARE = 0.005;
+/** A member moves clients only while it has this many times the streams of another. */
+export const REBALANCE_RATIO = 1.5;
+/** A difference of fewer streams than this does not justify moving. */
+export const REBALANCE_MARGIN_STREAMS = 50;
+
 // ---- Background tasks of the leader ----
 /**
  * A container node is deleted this long after its last child. ZooKeeper's container check interval

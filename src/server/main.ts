@@ -471,6 +471,7 @@ async function assemble(
     accessDenied: createDenialLogger({ logger: config.logger, metrics, clock: shared.time }),
     pushed: (ms) => metrics.pushLag(ms / 1000),
     ticked: metrics.eventLoopLag,
+    idleMs: () => performance.eventLoopUtilization().idle,
     recordEpochSuperseded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
 }

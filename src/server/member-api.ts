@@ -240,7 +240,10 @@ export interface AttachOptions {
    * a connection that is not one client's, such as that of a shared view.
    */
   readonly protocol?: CallerProtocol;
-  /** If true, the client is sent the member addresses whenever they change. */
+  /**
+   * True for a session stream, whose client fails over between members by itself. It is sent their
+   * addresses whenever they change, and may be asked to move.
+   */
   readonly followsMembers?: boolean;
   /**
    * If true, instances whose session timed out but that are still listed (suspects) are treated as
@@ -483,6 +486,8 @@ export interface Failure {
   readonly code: ErrorCode;
   readonly outcome: FailureOutcome;
   readonly message: string;
+  /** For OVERLOADED: how long the client should wait. Defaults to RETRY_AFTER_MS. */
+  readonly retryAfterMs?: number;
 }
 
 export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'moved';
@@ -511,7 +516,8 @@ export type Delivery =
     }
   | { readonly type: 'touched'; readonly number: number }
   | { readonly type: 'bookmark'; readonly revision: Revision }
-  | { readonly type: 'stale'; readonly ageMs: number }
+  /** `isClusterWide` is true if no other member can have a leader either. */
+  | { readonly type: 'stale'; readonly ageMs: number; readonly isClusterWide?: boolean }
   | { readonly type: 'live'; readonly revision: Revision }
   | { readonly type: 'sessionEnded'; readonly cause: SessionEnd }
   /**
@@ -519,8 +525,10 @@ export type Delivery =
    * connection.
    */
   | { readonly type: 'evicted'; readonly reason: string }
-  /** Keepalive, sent when requests are pending and nothing was delivered for 250 ms. */
+  /** Keepalive for a client that is waiting for a message (`model/stream-liveness.ts`). */
   | { readonly type: 'progress' }
+  /** Asks the client to move to the member with this client address, which has fewer clients. */
+  | { readonly type: 'moveTo'; readonly address: string }
   | MemberAddresses;
 
 /** The client addresses of all members, as HOST:PORT. */

@@ -42,6 +42,7 @@ import {
   type MembershipChangesDeps,
   MembershipRequestForwarder,
 } from './membership/membership-changes.js';
+import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector.js';
 import { PeerOutbox, Peers, placeholderStatus, SlowReaders } from './peers.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
 import type { Tuning } from './tuning-parameters.js';
@@ -119,6 +120,9 @@ export class Core {
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
       disk: this.parts.leadership.isDiskStalled ? 'stalled' : 'ok',
       hasClients: this.parts.clients.connections.size > 0,
+      sessionStreams: this.parts.clients.ticker.sessionStreams,
+      isOverloaded: this.parts.overload.isOverloaded,
+      hasQuorum: this.hasQuorum,
       term,
       commitIndex,
       appliedIndex: this.tree.revision,
@@ -193,12 +197,16 @@ export class Core {
   }
 
   #sessionTick(nowMs: number): void {
-    const { leading, clients, integrity } = this.parts;
+    const { leading, clients, integrity, overload } = this.parts;
+    const wasOverloaded = overload.isOverloaded;
+    clients.handshakes.releaseBatch(nowMs);
+    overload.tick(nowMs, clients.handshakes.length > 0);
+    if (overload.isOverloaded !== wasOverloaded) this.#broadcastStatus();
     // Send the session reports before running the leader's duties, so that a leader confirms its
     // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
     this.#sendCheckHeartbeats(nowMs);
-    leading.tick();
+    leading.tick(overload.isOverloaded || this.peers.isAnyOverloaded(nowMs));
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
@@ -476,7 +484,7 @@ function toDisplayRole(raft: Raft, self: MemberId): MemberStatus['role'] {
   return role === 'preCandidate' ? 'candidate' : role;
 }
 
-export interface CoreOptions {
+export interface CoreOptions extends OverloadDetectorDeps {
   readonly self: MemberId;
   readonly boot: number;
   readonly raft: RaftOptions;
@@ -555,7 +563,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
   const clientDeps = { state, clock, rounds, changes: writeAdmission, countdowns: leading, events };
   const clients = createClientSubsystem(
-    { ...clientDeps, peers, readers: baseParts.readers, members: core.members },
+    { ...baseParts, ...clientDeps, self, members: core.members },
     { ...tuning, boot },
   );
   const { reads, watches, counts, routing, sessions, intake, host, authorizer } = clients;
@@ -648,5 +656,6 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     forwarding,
     recent,
     readers,
+    overload: new OverloadDetector(options),
   };
 }

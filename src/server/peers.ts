@@ -242,6 +242,13 @@ export class Peers {
     return nowMs - (this.#statuses.get(id)?.atMs ?? Number.NEGATIVE_INFINITY) <= UNREACHABLE_MS;
   }
 
+  /** Returns whether a reachable peer reports that it is overloaded. */
+  isAnyOverloaded(nowMs: number): boolean {
+    for (const [id, { status }] of this.#statuses)
+      if (status.isOverloaded && this.isReachable(id, nowMs)) return true;
+    return false;
+  }
+
   isQuarantined(id: MemberId): boolean {
     return this.#statuses.get(id)?.status.role === 'quarantined';
   }
@@ -282,6 +289,9 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
     role: 'follower',
     disk: 'ok',
     hasClients: false,
+    sessionStreams: 0,
+    isOverloaded: false,
+    hasQuorum: false,
     term: NO_TERM,
     commitIndex: NO_INDEX,
     appliedIndex: NO_INDEX,

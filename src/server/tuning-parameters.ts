@@ -34,7 +34,7 @@ export const DEFAULT_TUNING = {
   sessionTickMs: 100,
   /**
    * Interval at which watching connections receive a bookmark, a message confirming that all events
-   * up to a revision were delivered.
+   * up to a revision were delivered. Session streams have their own interval, QUIET_MS_MAX.
    */
   bookmarkMs: 500,
   statusMs: 500,

@@ -101,6 +101,7 @@ export class SessionStream extends AttachedCall {
   }
 
   #onFrame(frame: wire.StreamRequest | MalformedRequest): void {
+    if (!this.context.longCalls.has(this)) return;
     try {
       this.#receive(frame);
     } catch (error) {
@@ -110,6 +111,7 @@ export class SessionStream extends AttachedCall {
 
   #receive(frame: wire.StreamRequest | MalformedRequest): void {
     if (frame instanceof MalformedRequest) return this.fail(frame.error);
+    if (frame.leaving) return this.#onEnd('local');
     if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
     if (Buffer.byteLength(frame.label) > SESSION_LABEL_BYTES_MAX)
@@ -483,13 +485,15 @@ function toStreamItem(notice: Notice): Item {
     case 'bookmark':
       return { bookmark: notice.revision };
     case 'stale':
-      return { stale: { ageMs: toWireMs(notice.ageMs) } };
+      return { stale: { ageMs: toWireMs(notice.ageMs), clusterWide: notice.isClusterWide } };
     case 'live':
       return { live: notice.revision };
     case 'sessionEnded':
       return { ended: { cause: notice.cause } };
     case 'members':
       return { members: { addresses: notice.addresses } };
+    case 'moveTo':
+      return { moveTo: notice.address };
     default:
       return { progress: true };
   }

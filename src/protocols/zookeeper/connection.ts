@@ -232,6 +232,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
         return;
       case 'bookmark':
       case 'progress':
+      case 'moveTo':
         return;
       default:
         if (this.#processor === undefined) return this.#handleHandshakeResult(delivery);

@@ -5,13 +5,18 @@
 
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
+import type { MemberId } from '../../model/id-types.js';
+import { quorumSize } from '../../model/membership.js';
 import { qualifyPath } from '../../model/namespace.js';
+import { QUIET_MS_MAX } from '../../model/stream-liveness.js';
 import type { State } from '../../state/state-machine.js';
+import { REBALANCE_INTERVAL_MS } from '../limits.js';
 import type {
   AttachOptions,
   MemberAddresses,
   MemberView,
   PollerTracker,
+  Request,
   Sink,
 } from '../member-api.js';
 import type { Peers } from '../peers.js';
@@ -28,16 +33,20 @@ import {
   type Slot,
   unknownOutcome,
 } from './connection.js';
+import { HandshakeQueue } from './handshake-queue.js';
 import { InstanceCounts } from './instance-counts.js';
 import { PollReports } from './poll-reports.js';
 import { type AccessDenial, ReadAuthorizer } from './read-authorizer.js';
 import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './read-scheduler.js';
+import { planRebalance } from './rebalancing.js';
 import { RequestAdmission, type RequestAdmissionDeps } from './request-admission.js';
 import { RoutingIndex } from './routing-index.js';
 import { createHealthReader } from './service-health.js';
 import { SessionReporter, SessionTracker, type SessionTrackerDeps } from './session-tracking.js';
 
 interface ClientsDeps {
+  readonly self: MemberId;
+  readonly overload: { readonly isSaturated: boolean };
   readonly state: State;
   readonly clock: Clock;
   readonly rounds: ReadIndexRounds;
@@ -55,9 +64,12 @@ interface ClientsDeps {
   members(): readonly MemberView[];
 }
 
+/** Requests that have no effect before the next session tick, so the core need not run for them. */
+const TICK_REQUESTS: ReadonlySet<Request['type']> = new Set(['touch', 'bookmarkOnTouch']);
+
 export function createClientSubsystem(
   deps: ClientsDeps,
-  { boot, watchFanOutMax, bookmarkMs, ...limits }: Tuning & { readonly boot: number },
+  { boot, watchFanOutMax, ...tuning }: Tuning & { readonly boot: number },
 ) {
   const { state, clock, events } = deps;
   const { wake, isUnhealthy } = events;
@@ -70,15 +82,13 @@ export function createClientSubsystem(
   const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer);
   const reads = new ReadScheduler({ ...deps, ...catalogViews, watches, authorizer, wake });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
-  const ticker = new ConnectionTicker(
-    { ...deps, connections, reads, reports, authorizer, isUnhealthy },
-    bookmarkMs,
-  );
+  const tickerDeps = { ...deps, connections, reads, reports, authorizer, isUnhealthy };
+  const ticker = new ConnectionTicker(tickerDeps, tuning);
   const flusher = new ConnectionFlusher({ ...deps, watches, wake });
   const host: ConnectionHandler = {
     handle: (connection, request) => {
       intake.handle(connection, request);
-      wake();
+      if (!TICK_REQUESTS.has(request.type)) wake();
     },
     markDirty: (connection) => flusher.add(connection),
     closed: (connection) => release(connection, { watches, reads, sessions, connections, flusher }),
@@ -87,14 +97,14 @@ export function createClientSubsystem(
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
   const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
   const polls = new PollReports({ ...deps, authorizer });
-  const intake = new RequestAdmission(
-    { ...deps, ...sharedComponents, authzPrecheck, ticker, polls },
-    limits,
-  );
+  const handshakes = new HandshakeQueue(deps.overload);
+  const intakeDeps = { ...deps, ...sharedComponents, authzPrecheck, ticker, polls, handshakes };
+  const intake = new RequestAdmission(intakeDeps, tuning);
   return {
     ...sharedComponents,
     ...catalogViews,
     intake,
+    handshakes,
     authzRecheck,
     ticker,
     callCounts,
@@ -222,6 +232,7 @@ export class ConnectionFlusher {
 }
 
 export interface ConnectionTickerDeps {
+  readonly self: MemberId;
   readonly state: State;
   readonly clock: Clock;
   readonly connections: ReadonlySet<ClientConnection>;
@@ -250,17 +261,22 @@ const MEMBER_ADDRESSES_WAIT_MS = 2_000;
  */
 export class ConnectionTicker {
   readonly #deps: ConnectionTickerDeps;
-  readonly #bookmarkMs: number;
+  readonly #tuning: Pick<Tuning, 'bookmarkMs' | 'sessionTickMs'>;
   #bookmarkAtMs = 0;
+  #rebalancedAtMs = 0;
   #isStale = true;
+  /** True if this member is stale, and so many others are that none can have a leader. */
+  #isStaleClusterWide = false;
+  /** Number of session streams at the last session tick. */
+  sessionStreams = 0;
   /** Version of the access rules against which the connections were last checked. */
   #rulesVersion: object;
   readonly #startedMs: number;
   #members: MemberAddresses = { type: 'members', addresses: [] };
 
-  constructor(deps: ConnectionTickerDeps, bookmarkMs: number) {
+  constructor(deps: ConnectionTickerDeps, tuning: Pick<Tuning, 'bookmarkMs' | 'sessionTickMs'>) {
     this.#deps = deps;
-    this.#bookmarkMs = bookmarkMs;
+    this.#tuning = tuning;
     this.#rulesVersion = deps.state.tree.rbac.versionToken;
     this.#startedMs = deps.clock.nowMs();
   }
@@ -294,12 +310,19 @@ export class ConnectionTicker {
 
   sessionTick(nowMs: number): void {
     this.#disconnectRevokedClients();
-    for (const connection of this.#deps.connections) {
-      connection.sendKeepalive(nowMs);
+    const { connections } = this.#deps;
+    const members = connections.size > 0 ? this.#deps.members() : [];
+    this.#broadcastStaleness(members, nowMs);
+    this.sessionStreams = 0;
+    for (const connection of connections) {
+      connection.sendKeepalive(nowMs, this.#tuning.sessionTickMs);
       connection.updateLag(nowMs);
+      if (connection.followsMembers) this.sessionStreams++;
     }
-    this.#broadcastStaleness(nowMs);
-    if (!this.#isStale) this.#broadcastMemberAddresses(nowMs);
+    if (this.#isStale || connections.size === 0) return;
+    this.#sendBookmarks(nowMs);
+    this.#broadcastMemberAddresses(members, nowMs);
+    this.#rebalance(members, nowMs);
   }
 
   /**
@@ -335,29 +358,63 @@ export class ConnectionTicker {
 
   /**
    * Tells clients when this member's data becomes STALE (no recent contact with a leader that has a
-   * quorum) or LIVE again. While LIVE, it also sends watch progress notifications, called bookmarks
-   * (contract 8).
+   * quorum) or LIVE again (contract 8). Session streams are also notified when it becomes useful or
+   * useless to try another member.
    */
-  #broadcastStaleness(nowMs: number): void {
+  #broadcastStaleness(members: readonly MemberView[], nowMs: number): void {
+    const wasClusterWide = this.#isStaleClusterWide;
+    this.#isStale = this.#computeIsStale(nowMs);
+    this.#isStaleClusterWide = this.#isStale && isClusterLeaderless(members);
+    const hasScopeChanged = this.#isStale && this.#isStaleClusterWide !== wasClusterWide;
+    for (const connection of this.#deps.connections) {
+      if (connection.isStale !== this.#isStale || (hasScopeChanged && connection.followsMembers))
+        this.#sendStaleness(connection, nowMs);
+    }
+  }
+
+  /**
+   * Sends watch progress notifications, called bookmarks. Every caller in a fleet has a session
+   * stream, so these get one only as often as they need to detect a hung member.
+   */
+  #sendBookmarks(nowMs: number): void {
     const { connections, state } = this.#deps;
     const { revision } = state.tree;
-    this.#isStale = this.#computeIsStale(nowMs);
-    for (const connection of connections)
-      if (connection.isStale !== this.#isStale) this.#sendStaleness(connection, nowMs);
-    if (this.#isStale || nowMs - this.#bookmarkAtMs < this.#bookmarkMs) return;
-    this.#bookmarkAtMs = nowMs;
-    for (const connection of connections)
-      if (!connection.bookmarksOnTouch) connection.sendBookmark(revision);
+    const isIntervalOver = nowMs - this.#bookmarkAtMs >= this.#tuning.bookmarkMs;
+    if (isIntervalOver) this.#bookmarkAtMs = nowMs;
+    for (const connection of connections) {
+      const isDue = connection.followsMembers ? nowMs >= connection.bookmarkDueMs : isIntervalOver;
+      if (!isDue || connection.bookmarksOnTouch || !connection.canRespond) continue;
+      connection.bookmarkDueMs = nowMs + QUIET_MS_MAX;
+      connection.sendBookmark(revision);
+    }
+  }
+
+  /**
+   * Asks a few clients to move if another member has far fewer. Each stream is asked once, because
+   * its client may be unable to reach that member.
+   */
+  #rebalance(members: readonly MemberView[], nowMs: number): void {
+    if (nowMs - this.#rebalancedAtMs < REBALANCE_INTERVAL_MS) return;
+    this.#rebalancedAtMs = nowMs;
+    const plan = planRebalance(this.#deps.self, members);
+    if (plan === undefined) return;
+    let remaining = plan.streams;
+    for (const connection of this.#deps.connections) {
+      // Skip clients that have not been sent the member addresses, such as those without a role.
+      if (connection.members === undefined || connection.wasAskedToMove) continue;
+      connection.wasAskedToMove = true;
+      connection.push({ type: 'moveTo', address: plan.address });
+      if (--remaining === 0) return;
+    }
   }
 
   /**
    * Sends the current member addresses to clients. A client may stay connected while all other
    * members are replaced, and needs their addresses to fail over.
    */
-  #broadcastMemberAddresses(nowMs: number): void {
-    const { connections, authorizer, members } = this.#deps;
-    if (connections.size === 0) return;
-    const allAddresses = members().map(({ status }) => status.clientAddress);
+  #broadcastMemberAddresses(members: readonly MemberView[], nowMs: number): void {
+    const { connections, authorizer } = this.#deps;
+    const allAddresses = members.map(({ status }) => status.clientAddress);
     if (allAddresses.includes('') && nowMs - this.#startedMs < MEMBER_ADDRESSES_WAIT_MS) return;
     const addresses = allAddresses.filter((address) => address !== '').sort();
     if (addresses.join() !== this.#members.addresses.join())
@@ -378,6 +435,16 @@ export class ConnectionTicker {
     const { reports, state } = this.#deps;
     if (!this.#isStale) return connection.sendLive(state.tree.revision);
     const ageMs = Math.min(reports.confirmationAgeMs(nowMs), Number.MAX_SAFE_INTEGER);
-    connection.sendStale(ageMs);
+    connection.sendStale(ageMs, this.#isStaleClusterWide && connection.followsMembers);
   }
+}
+
+/**
+ * Returns whether no member can have a leader: none that is reachable has one, and the unreachable
+ * voters are too few to elect one.
+ */
+function isClusterLeaderless(members: readonly MemberView[]): boolean {
+  if (members.some(({ reachable, status }) => reachable && status.hasQuorum)) return false;
+  const voters = members.filter(({ isVoter }) => isVoter);
+  return voters.filter(({ reachable }) => reachable).length >= quorumSize(voters.length);
 }

@@ -14,6 +14,11 @@ import { NO_SESSION, type Revision, type SessionId } from '../../model/id-types.
 import { ATTACHMENT_UNSENT_BYTES_MAX, RETRY_AFTER_MS } from '../../model/limits.js';
 import { resolveNamespaceRoot, stripNamespaceRoot, toClientPath } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
+import {
+  getProgressDelayMs,
+  PROGRESS_DELAY_MS,
+  QUIET_MS_MAX,
+} from '../../model/stream-liveness.js';
 import { withEventPath } from '../../state/node-event.js';
 import type {
   Attachment,
@@ -73,12 +78,6 @@ interface ConnectionOptions extends AttachOptions {
   readonly openedAtMs: number;
 }
 
-/**
- * Keepalive interval while requests are pending. The SDK switches to another member after 450 ms
- * without a message.
- */
-const KEEPALIVE_INTERVAL_MS = 250;
-
 export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
@@ -90,6 +89,12 @@ export class ClientConnection implements Attachment, Subscriber {
   members: MemberAddresses | undefined;
   /** If true, bookmarks accompany heartbeat acknowledgements instead of being sent periodically. */
   bookmarksOnTouch = false;
+  /** Time at which a session stream gets its next bookmark. */
+  bookmarkDueMs = 0;
+  /** The number of the client's last heartbeat, until it is acknowledged. */
+  pendingTouch: number | undefined;
+  /** True once the client has been asked to move to another member. */
+  wasAskedToMove = false;
   readonly binding: SessionBinding;
   /** The connection's active watches, maintained by the watch hub. */
   readonly watches = new Map<number, Watch>();
@@ -117,6 +122,10 @@ export class ClientConnection implements Attachment, Subscriber {
   #outboxBytes = 0;
   #urgent: Delivery[] = [];
   #deliveredAtMs: number;
+  /** The first session tick at which the client was waiting, since the last delivery. */
+  #waitingSinceMs: number | undefined;
+  /** True if the last delivery informed the client that the next may take QUIET_MS_MAX. */
+  #isQuiet = false;
   #isBlocked = false;
   #laggingCount = 0;
   /**
@@ -207,6 +216,7 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   submit(requests: readonly Request[]): void {
+    this.#isQuiet = false;
     for (const request of requests) {
       if (this.#isClosed) return;
       this.#handler.handle(this, request);
@@ -276,13 +286,15 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#bytesThisIteration += bytes;
     this.#openCount--;
     if (slot.work !== undefined) this.#workCount--;
+    // A new watch becomes live with its first bookmark.
+    if (slot.work?.type === 'watch') this.bookmarkDueMs = 0;
     if (!this.ordered) this.push(delivery);
     else this.#handler.markDirty(this);
   }
 
   fail(slot: Slot, failure: Failure): void {
     const retryAfterMs = failure.code === 'OVERLOADED' ? RETRY_AFTER_MS : 0;
-    this.complete(slot, { type: 'failure', id: slot.id, ...failure, retryAfterMs });
+    this.complete(slot, { type: 'failure', id: slot.id, retryAfterMs, ...failure });
   }
 
   /**
@@ -368,6 +380,7 @@ export class ClientConnection implements Attachment, Subscriber {
 
   sessionEnded(cause: SessionEnd): void {
     this.binding.sessionEnded(cause);
+    this.pendingTouch = undefined;
     this.push({ type: 'sessionEnded', cause });
   }
 
@@ -375,8 +388,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * Notifies the client that its data may be stale, because this member has had no leader
    * confirmation for `ageMs`.
    */
-  sendStale(ageMs: number): void {
-    this.pushUrgent({ type: 'stale', ageMs });
+  sendStale(ageMs: number, isClusterWide = false): void {
+    this.pushUrgent({ type: 'stale', ageMs, ...(isClusterWide && { isClusterWide }) });
     this.#isStale = true;
   }
 
@@ -408,11 +421,26 @@ export class ClientConnection implements Attachment, Subscriber {
     else this.#behindSinceMs ??= nowMs;
   }
 
-  /** Sends a keepalive if the client has pending requests and has received nothing for a while. */
-  sendKeepalive(nowMs: number): void {
-    const isWaiting = this.#openCount > 0 && this.ordered;
-    if (isWaiting && nowMs - this.#deliveredAtMs >= KEEPALIVE_INTERVAL_MS)
-      this.pushUrgent({ type: 'progress' });
+  /**
+   * Sends a keepalive if the client would otherwise conclude that this member hangs. Called once per
+   * session tick, so a wait may have begun up to `tickMs` before it is noticed.
+   */
+  sendKeepalive(nowMs: number, tickMs: number): void {
+    if (!this.ordered || this.#urgent.length > 0) return;
+    const isWaiting = this.#openCount > 0 || this.pendingTouch !== undefined;
+    let dueMs = this.#deliveredAtMs + QUIET_MS_MAX;
+    if (isWaiting && !this.#isQuiet) {
+      const delayMs =
+        this.#openCount > 0 ? PROGRESS_DELAY_MS : getProgressDelayMs(this.binding.timeoutMs);
+      this.#waitingSinceMs ??= nowMs;
+      dueMs = this.#waitingSinceMs - tickMs + delayMs;
+    } else if (!isWaiting && !(this.expectsBookmarks && this.#isStale)) return;
+    if (nowMs >= dueMs) this.pushUrgent({ type: 'progress' });
+  }
+
+  /** True for a session stream that gets a bookmark every QUIET_MS_MAX while it is LIVE. */
+  get expectsBookmarks(): boolean {
+    return this.followsMembers && !this.bookmarksOnTouch && this.watches.size > 0;
   }
 
   onWatchLagging(): void {
@@ -450,6 +478,9 @@ export class ClientConnection implements Attachment, Subscriber {
     if (this.canRespond && this.#slots.peek()?.done !== undefined) this.#handler.markDirty(this);
     if (batch.length === 0) return;
     this.#deliveredAtMs = nowMs;
+    this.#waitingSinceMs = undefined;
+    const { type } = batch.at(-1)!;
+    this.#isQuiet = type === 'progress' || type === 'stale';
     const { root } = this.binding;
     this.#sink.deliver(
       root === ROOT ? batch : batch.map((delivery) => toNamespaceRelative(delivery, root)),
@@ -535,6 +566,7 @@ function toNamespaceRelative(delivery: Delivery, root: string): Delivery {
     case 'sessionEnded':
     case 'evicted':
     case 'progress':
+    case 'moveTo':
     case 'members':
       return delivery;
     default:
@@ -571,6 +603,8 @@ export class SessionBinding {
   /** The next expected sequence number. 0 until a session is attached. */
   #nextSeq = 0;
   #ackedSeq = 0;
+  /** The timeout of the attached session. */
+  timeoutMs = 0;
   /** Root path of the connection's namespace. */
   readonly root: string;
   readonly hidesSuspects: boolean;
@@ -624,7 +658,8 @@ export class SessionBinding {
     if (Number.isSafeInteger(ackedSeq) && ackedSeq > this.#ackedSeq) this.#ackedSeq = ackedSeq;
   }
 
-  attached({ session, epoch, lastSeq }: SessionAttached): void {
+  attached({ session, epoch, lastSeq, timeoutMs }: SessionAttached): void {
+    this.timeoutMs = timeoutMs;
     this.#session = session;
     this.#epoch = epoch;
     this.#endCause = undefined;

@@ -12,7 +12,7 @@ import { instancePath } from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import { minVersionForCommand } from '../../model/cluster-version.js';
-import type { CommandBody, CommandKind, Envelope } from '../../model/command.js';
+import type { AttachSession, CommandKind, Envelope, OpenSession } from '../../model/command.js';
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
@@ -26,7 +26,7 @@ import {
 import { qualifyPath, toNamespaceName } from '../../model/namespace.js';
 import { ROOT, validatePath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
-import { POINT_READS_MAX } from '../limits.js';
+import { HANDSHAKE_RETRY_AFTER_MS, POINT_READS_MAX } from '../limits.js';
 import type {
   AttachSessionRequest,
   CheckHeartbeatRequest,
@@ -44,6 +44,7 @@ import type { AuthzPrecheck } from './authz-precheck.js';
 import type { CallStatsStore } from './call-stats.js';
 import type { CheckHeartbeatSender } from './check-heartbeats.js';
 import { type ClientConnection, notApplied, type SessionBinding, type Slot } from './connection.js';
+import type { HandshakeClass, HandshakeQueue } from './handshake-queue.js';
 import type { PollReports } from './poll-reports.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { ReadScheduler } from './read-scheduler.js';
@@ -61,6 +62,7 @@ export interface RequestAdmissionDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly changes: ChangeQueue;
+  readonly handshakes: HandshakeQueue;
   readonly reads: ReadScheduler;
   readonly reports: SessionReporter;
   readonly heartbeats: CheckHeartbeatSender;
@@ -238,15 +240,32 @@ export class RequestAdmission {
     connection.complete(slot, { type: 'outcome', id: request.id, outcome, revision });
   }
 
-  /** Submits a command that has no session sequence number. */
-  #submitCommand(connection: ClientConnection, request: TimedRequest, body: CommandBody): void {
-    const denial = this.#checkHasAnyRole(connection);
-    if (denial !== undefined) return connection.reject(request.id, denial);
+  /** Submits a session handshake, which has no sequence number. */
+  #submitCommand(
+    connection: ClientConnection,
+    request: TimedRequest,
+    body: OpenSession | AttachSession,
+  ): void {
+    const { handshakes, state, changes } = this.#deps;
+    // The secret decides the priority, so that a client cannot claim it without having a session.
+    const kind = state.tree.findSessionBySecret(body.secretHash) === undefined ? 'open' : 'attach';
+    const rejection = this.#checkHasAnyRole(connection) ?? this.#shedHandshake(connection, kind);
+    if (rejection !== undefined) return connection.reject(request.id, rejection);
     const slot = this.#admit(connection, request);
     if (slot === undefined) return;
     const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
     const sender = { ...noSession, kind: body.kind, ...toSenderIdentity(connection.binding) };
-    this.#deps.changes.add(sender, encodeBody(body), slot);
+    handshakes.add(kind, slot, () => changes.add(sender, encodeBody(body), slot));
+  }
+
+  /** Returns the rejection for a handshake if its client has used up its share of the queue. */
+  #shedHandshake({ binding }: ClientConnection, kind: HandshakeClass): Failure | undefined {
+    const { handshakes } = this.#deps;
+    const error = this.#checkFairShare(binding, handshakes.getUsage(kind, binding.quotaKey));
+    if (error === undefined) return undefined;
+    handshakes.shedCount++;
+    const message = `too many sessions are waiting for this member (${error}): try again shortly`;
+    return { ...notApplied('OVERLOADED', message), retryAfterMs: HANDSHAKE_RETRY_AFTER_MS };
   }
 
   #read(connection: ClientConnection, request: ReadRequest): void {
@@ -266,7 +285,9 @@ export class RequestAdmission {
   #touch(connection: ClientConnection, number: number): void {
     const { session } = connection.binding;
     if (session === NO_SESSION) return;
+    connection.pendingTouch = number;
     this.#deps.reports.awaitTouch(connection, session, (isAlive) => {
+      if (connection.pendingTouch === number) connection.pendingTouch = undefined;
       if (!isAlive) return;
       connection.pushUrgent({ type: 'touched', number });
       this.#deps.ticker.onTouchAcked(connection);

@@ -10,7 +10,7 @@
 import type { ExpireCheck } from '../../model/health-commands.js';
 import type { CheckHeartbeat } from '../../model/peer-messages.js';
 import type { TimedCheck } from '../../state/instance-extensions.js';
-import { TimerWheel, type WheelTimer } from './timer-wheel.js';
+import { type Instant, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export interface CheckTimersDeps {
   /** Returns the managed checks that the instance has in the applied state. */
@@ -23,9 +23,9 @@ export interface CheckTimersDeps {
 interface CheckTimer extends WheelTimer {
   readonly check: TimedCheck;
   /** Time of the last heartbeat or write, on the leader's timer clock. */
-  reportedAt: number;
-  /** Time since which the check is critical, on the leader's timer clock. Otherwise Infinity. */
-  readonly criticalAt: number;
+  reportedAt: Instant;
+  /** Time since which the check is critical, on the leader's timer clock. */
+  readonly criticalAt: Instant | undefined;
   /** True while the deregistration waits for the instance to stop being served as a suspect. */
   isDeferred: boolean;
   /** True while a proposed expiry has not been applied. Heartbeats are refused meanwhile. */
@@ -48,7 +48,7 @@ export class CheckTimers {
 
   constructor(deps: CheckTimersDeps, tickMs: number) {
     this.#deps = deps;
-    this.#wheel = new TimerWheel(tickMs, getDeadline);
+    this.#wheel = new TimerWheel(tickMs, (timer) => this.#getDeadline(timer));
   }
 
   /** Starts full timers for all checks on a new leader. */
@@ -83,7 +83,7 @@ export class CheckTimers {
     const timer = this.#find(path, checkId);
     if (timer === undefined || timer.isExpiring) return false;
     if (timer.check.status !== status || timer.check.timedOut !== timedOut) return false;
-    timer.reportedAt = this.#wheel.now;
+    timer.reportedAt = this.#wheel.instant;
     return true;
   }
 
@@ -92,9 +92,12 @@ export class CheckTimers {
     return this.#someRunning(path, (timer) => this.#hasMissedHalfTtl(timer));
   }
 
-  /** Returns whether a TTL of the instance has run out, so that its expiry is imminent. */
+  /** Returns whether a TTL of the instance has run out, even if overload postpones its expiry. */
   isOverdue(path: string): boolean {
-    return this.#someRunning(path, (timer) => getTtlDeadline(timer) <= this.#wheel.now);
+    return this.#someRunning(
+      path,
+      ({ check, reportedAt }) => reportedAt.now + check.ttlMs <= this.#wheel.now,
+    );
   }
 
   /**
@@ -103,12 +106,12 @@ export class CheckTimers {
    */
   isUnresponsiveSince(path: string, time: number): boolean {
     return this.#someRunning(path, (timer) =>
-      timer.check.isProbed ? timer.reportedAt < time : this.#hasMissedHalfTtl(timer),
+      timer.check.isProbed ? timer.reportedAt.now < time : this.#hasMissedHalfTtl(timer),
     );
   }
 
-  advance(elapsedMs: number): void {
-    this.#wheel.advance(elapsedMs);
+  advance(elapsedMs: number, isOverloaded = false): void {
+    this.#wheel.advance(elapsedMs, isOverloaded);
   }
 
   findDue(limit: number): DueCheck[] {
@@ -123,13 +126,13 @@ export class CheckTimers {
   confirmExpiry({ timer, dueAt }: DueCheck): CheckExpiry | undefined {
     const { path, checkId, revision } = timer.check;
     if (this.#find(path, checkId) !== timer) return undefined;
-    if (getDeregistrationDeadline(timer) <= dueAt)
+    if (this.#getDeregistrationDeadline(timer) <= dueAt)
       timer.isDeferred = this.#deps.isServedAsSuspect(path);
-    const isDue = getDeadline(timer) <= dueAt;
+    const isDue = this.#getDeadline(timer) <= dueAt;
     timer.isExpiring ||= isDue;
     this.#wheel.schedule(timer);
     if (!isDue) return undefined;
-    const action = getDeregistrationDeadline(timer) <= dueAt ? 'deregister' : 'timeout';
+    const action = this.#getDeregistrationDeadline(timer) <= dueAt ? 'deregister' : 'timeout';
     return { path, checkId, revision, action };
   }
 
@@ -147,34 +150,36 @@ export class CheckTimers {
 
   #someRunning(path: string, predicate: (timer: CheckTimer) => boolean): boolean {
     const timers = this.#timers.get(path) ?? [];
-    return timers.some((timer) => getTtlDeadline(timer) !== Infinity && predicate(timer));
+    return timers.some((timer) => this.#getTtlDeadline(timer) !== Infinity && predicate(timer));
   }
 
   #hasMissedHalfTtl({ check, reportedAt }: CheckTimer): boolean {
-    return this.#wheel.now - reportedAt >= check.ttlMs / 2;
+    return this.#wheel.now - reportedAt.now >= check.ttlMs / 2;
   }
 
   #start(check: TimedCheck, previous: CheckTimer | undefined): CheckTimer {
-    const { now } = this.#wheel;
+    const now = this.#wheel.instant;
     // A further critical result does not restart the count, but a new registration does.
     const isSameRegistration = previous?.check.incarnation === check.incarnation;
-    const earliestAt = isSameRegistration ? Math.min(previous.criticalAt, now) : now;
-    const criticalAt = check.status === 'critical' ? earliestAt : Infinity;
+    const earliestAt = isSameRegistration ? (previous.criticalAt ?? now) : now;
+    const criticalAt = check.status === 'critical' ? earliestAt : undefined;
     return { check, reportedAt: now, criticalAt, isDeferred: false, isExpiring: false, slot: 0 };
   }
-}
 
-function getDeadline(timer: CheckTimer): number {
-  if (timer.isExpiring) return Infinity;
-  return Math.min(getTtlDeadline(timer), getDeregistrationDeadline(timer));
-}
+  #getDeadline(timer: CheckTimer): number {
+    if (timer.isExpiring) return Infinity;
+    return Math.min(this.#getTtlDeadline(timer), this.#getDeregistrationDeadline(timer));
+  }
 
-/** A check that has timed out has no running TTL, because its expiry would change nothing. */
-function getTtlDeadline({ check, reportedAt }: CheckTimer): number {
-  return check.ttlMs === 0 || check.timedOut ? Infinity : reportedAt + check.ttlMs;
-}
+  /** A check that has timed out has no running TTL, because its expiry would change nothing. */
+  #getTtlDeadline({ check, reportedAt }: CheckTimer): number {
+    if (check.ttlMs === 0 || check.timedOut) return Infinity;
+    return this.#wheel.getDeadline(reportedAt, check.ttlMs);
+  }
 
-function getDeregistrationDeadline({ check, criticalAt, isDeferred }: CheckTimer): number {
-  const { deregisterAfterMs } = check;
-  return deregisterAfterMs === 0 || isDeferred ? Infinity : criticalAt + deregisterAfterMs;
+  #getDeregistrationDeadline({ check, criticalAt, isDeferred }: CheckTimer): number {
+    const { deregisterAfterMs } = check;
+    if (criticalAt === undefined || deregisterAfterMs === 0 || isDeferred) return Infinity;
+    return this.#wheel.getDeadline(criticalAt, deregisterAfterMs);
+  }
 }

@@ -11,19 +11,14 @@
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
 import type { SessionId } from '../../model/id-types.js';
-import {
-  MASS_DISCONNECT_SESSIONS_MIN,
-  MASS_DISCONNECT_SHARE,
-  MASS_RECONNECT_QUIET_MS,
-  MASS_RECONNECT_SESSIONS_MIN,
-} from '../../model/limits.js';
+import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { OwnerReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/state-queries.js';
 import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
-import { CreditedClock, TimerWheel, type WheelTimer } from './timer-wheel.js';
+import { CreditedClock, type Instant, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export type TimedSession = Pick<
   SessionInfo,
@@ -35,16 +30,9 @@ interface ExpiryTimer extends WheelTimer {
   epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /**
-   * Time at which the session times out, on the leader's timer clock (which excludes process
-   * pauses).
-   */
-  deadline: number;
-  /**
-   * Time at which the grace period after a disconnect ends, on the leader's timer clock. Infinity
-   * while the client is connected.
-   */
-  graceDeadline: number;
+  touchedAt: Instant;
+  /** Start of the grace period after a disconnect. Undefined while none is running. */
+  graceStartedAt: Instant | undefined;
   /**
    * True once the session's expiry has been proposed. From then on, its heartbeats are no longer
    * acknowledged.
@@ -55,8 +43,6 @@ interface ExpiryTimer extends WheelTimer {
    * Members report a disconnect repeatedly, and it must be counted only once.
    */
   droppedEpoch: number;
-  /** The wheel's count of attachments at the session's last touch. */
-  attachCountAtTouch: number;
 }
 
 /** A session whose timeout or disconnect grace period has elapsed. */
@@ -90,14 +76,10 @@ export class SessionExpiryWheel {
    */
   #longestTimeoutMs = 0;
   #graceSuspendedUntil = 0;
-  /** Number of times that a session has attached to a new connection in this term. */
-  #attachCount = 0;
-  /** Time at which a session was last attached or opened. */
-  #lastStartTime = 0;
 
   constructor(tickMs: number) {
     this.#wheel = new TimerWheel(tickMs, (timer) =>
-      Math.min(this.#getExpiryTime(timer), timer.graceDeadline),
+      Math.min(this.#getExpiryTime(timer), this.#getGraceDeadline(timer)),
     );
   }
 
@@ -115,8 +97,7 @@ export class SessionExpiryWheel {
    * the session is unknown.
    */
   getLastTouchTime(session: SessionId): number | undefined {
-    const timer = this.#timers.get(session);
-    return timer && timer.deadline - timer.timeoutMs;
+    return this.#timers.get(session)?.touchedAt.now;
   }
 
   /**
@@ -126,15 +107,17 @@ export class SessionExpiryWheel {
   isSilent(session: SessionId): boolean {
     const timer = this.#timers.get(session);
     if (timer === undefined || this.#closed.has(session)) return false;
-    return timer.deadline - this.now <= timer.timeoutMs / 2;
+    return this.now - timer.touchedAt.now >= timer.timeoutMs / 2;
   }
 
   /**
    * Returns whether the session has missed its touches for the full timeout, so that its expiry is
-   * about to be proposed.
+   * about to be proposed, or is only postponed by overload.
    */
   isOverdue(session: SessionId): boolean {
-    return this.isSilent(session) && this.#getExpiryTime(this.#timers.get(session)!) <= this.now;
+    if (!this.isSilent(session)) return false;
+    const { touchedAt, timeoutMs } = this.#timers.get(session)!;
+    return touchedAt.now + timeoutMs <= this.now;
   }
 
   get isGraceSuspended(): boolean {
@@ -160,23 +143,13 @@ export class SessionExpiryWheel {
    */
   start(session: TimedSession): void {
     const { epoch, timeoutMs, graceMs } = session;
-    if ((this.#timers.get(session.id)?.epoch ?? epoch) !== epoch) this.#attachCount++;
-    this.#lastStartTime = this.now;
     this.end(session.id);
-    const graceDeadline = session.detached && graceMs > 0 ? this.now + graceMs : Infinity;
-    const deadline = this.now + timeoutMs;
+    const touchedAt = this.#wheel.instant;
+    const graceStartedAt = session.detached && graceMs > 0 ? touchedAt : undefined;
     const state = { session: session.id, slot: 0, isExpiring: false, droppedEpoch: 0 };
-    const timer = {
-      epoch,
-      timeoutMs,
-      graceMs,
-      deadline,
-      graceDeadline,
-      attachCountAtTouch: this.#attachCount,
-      ...state,
-    };
+    const timer = { epoch, timeoutMs, graceMs, touchedAt, graceStartedAt, ...state };
     this.#timers.set(session.id, timer);
-    if (graceDeadline !== Infinity) this.#closed.add(session.id);
+    if (graceStartedAt !== undefined) this.#closed.add(session.id);
     if (graceMs > 0) {
       this.#graceSessions++;
       this.#longestTimeoutMs = Math.max(this.#longestTimeoutMs, timeoutMs);
@@ -203,8 +176,7 @@ export class SessionExpiryWheel {
   touch(session: SessionId, epoch: number): boolean {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.isExpiring || timer.epoch !== epoch) return false;
-    timer.deadline = this.now + timer.timeoutMs;
-    timer.attachCountAtTouch = this.#attachCount;
+    timer.touchedAt = this.#wheel.instant;
     return true;
   }
 
@@ -215,7 +187,7 @@ export class SessionExpiryWheel {
   onConnectionClosed(session: SessionId, epoch: number): boolean {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.epoch !== epoch) return false;
-    if (timer.graceDeadline !== Infinity || timer.droppedEpoch === epoch) return false;
+    if (timer.graceStartedAt !== undefined || timer.droppedEpoch === epoch) return false;
     timer.droppedEpoch = epoch;
     if (timer.graceMs === 0) {
       this.#closeWithoutGrace(session, timer);
@@ -233,7 +205,7 @@ export class SessionExpiryWheel {
   detached(session: SessionId, epoch: number): void {
     const timer = this.#timers.get(session);
     if (timer === undefined || timer.epoch !== epoch || this.isGraceSuspended) return;
-    timer.graceDeadline = this.now + timer.graceMs;
+    timer.graceStartedAt = this.#wheel.instant;
     this.#closed.add(session);
     this.#wheel.schedule(timer);
   }
@@ -242,8 +214,8 @@ export class SessionExpiryWheel {
    * Advances the timer clock by the elapsed time, capped at two ticks so that a process pause does
    * not expire sessions.
    */
-  advance(elapsedMs: number): void {
-    this.#wheel.advance(elapsedMs);
+  advance(elapsedMs: number, isOverloaded = false): void {
+    this.#wheel.advance(elapsedMs, isOverloaded);
   }
 
   /**
@@ -268,20 +240,18 @@ export class SessionExpiryWheel {
     return true;
   }
 
-  /**
-   * Returns when the session times out. The members accept only so many connections per second, so
-   * during a mass reconnect, the deadline is postponed while clients keep arriving, by at most one
-   * more timeout.
-   */
-  #getExpiryTime({ deadline, timeoutMs, attachCountAtTouch }: ExpiryTimer): number {
-    if (this.#attachCount - attachCountAtTouch < MASS_RECONNECT_SESSIONS_MIN) return deadline;
-    const quietTime = this.#lastStartTime + MASS_RECONNECT_QUIET_MS;
-    return Math.min(Math.max(deadline, quietTime), deadline + timeoutMs);
+  #getExpiryTime({ touchedAt, timeoutMs }: ExpiryTimer): number {
+    return this.#wheel.getDeadline(touchedAt, timeoutMs);
+  }
+
+  #getGraceDeadline({ graceStartedAt, graceMs }: ExpiryTimer): number {
+    if (graceStartedAt === undefined) return Infinity;
+    return this.#wheel.getDeadline(graceStartedAt, graceMs);
   }
 
   #getExpiryCause(timer: ExpiryTimer): 'expiry' | 'grace' | undefined {
     if (this.#getExpiryTime(timer) <= this.now) return 'expiry';
-    return timer.graceDeadline <= this.now ? 'grace' : undefined;
+    return this.#getGraceDeadline(timer) <= this.now ? 'grace' : undefined;
   }
 
   /**
@@ -323,7 +293,7 @@ export class SessionExpiryWheel {
   #suspendGraces(): void {
     if (!this.isGraceSuspended)
       for (const [session, timer] of this.#timers) {
-        timer.graceDeadline = Infinity;
+        timer.graceStartedAt = undefined;
         if (timer.graceMs > 0) this.#closed.delete(session);
       }
     this.#graceSuspendedUntil = this.now + this.#longestTimeoutMs;
@@ -345,11 +315,7 @@ interface ReaperOptions {
 
 interface IdleTimer
   extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'childrenRevision'> {
-  /**
-   * Time at which the idle node may be deleted, on the leader's timer clock (which excludes process
-   * pauses).
-   */
-  readonly deadline: number;
+  readonly idleSince: Instant;
   isProposed: boolean;
 }
 
@@ -385,8 +351,8 @@ export class Reaper {
    * Called once per session tick. At most two ticks of elapsed time are counted, so a pause expires
    * nothing.
    */
-  tick(elapsedMs: number): void {
-    this.#clock.advance(elapsedMs);
+  tick(elapsedMs: number, isOverloaded = false): void {
+    this.#clock.advance(elapsedMs, isOverloaded);
     this.#remainingBudget = REAPS_PER_TICK_MAX;
     const isScanComplete = this.#scanNodes(this.#clock.now, (node) => this.#checkNode(node));
     if (isScanComplete) {
@@ -420,15 +386,17 @@ export class Reaper {
     const existingTimer = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
     const timer = isUnchangedSince(existingTimer, node) ? existingTimer : this.#start(node);
     this.#currentScan.set(node.path, timer);
-    if (timer.isProposed || timer.deadline > this.#clock.now) return true;
+    const idleMs = node.kind === 'ttl' ? node.ttlMs : this.#options.containerIdleMs;
+    const deadline = this.#clock.getDeadline(timer.idleSince, idleMs);
+    if (timer.isProposed || deadline > this.#clock.now) return true;
     timer.isProposed = true;
     const { path, createRevision, modifyRevision, createCount } = node;
     return this.#propose({ kind: 'reap', path, createRevision, modifyRevision, createCount });
   }
 
-  #start({ kind, ttlMs, createRevision, modifyRevision, childrenRevision }: Reapable): IdleTimer {
-    const deadline = this.#clock.now + (kind === 'ttl' ? ttlMs : this.#options.containerIdleMs);
-    return { createRevision, modifyRevision, childrenRevision, deadline, isProposed: false };
+  #start({ createRevision, modifyRevision, childrenRevision }: Reapable): IdleTimer {
+    const idleSince = this.#clock.instant;
+    return { createRevision, modifyRevision, childrenRevision, idleSince, isProposed: false };
   }
 
   #checkOverride({ service, id, override }: InstanceOverride, stampMs: number): boolean {

@@ -83,6 +83,10 @@ export class LeaderDuties {
   reaps = 0;
   /** Number of check expiries proposed so far, by action. */
   readonly checkExpiries = { timeout: 0, deregister: 0 };
+  /** Total time for which this member has postponed expiry as the leader, because of overload. */
+  postponedMs = 0;
+  /** True if any member was overloaded at the last session tick. */
+  #isOverloaded = false;
   #isOpen = false;
   /**
    * Incremented whenever leadership starts or ends, so that quorum responses from an earlier term
@@ -108,6 +112,11 @@ export class LeaderDuties {
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  /** True while this member is the leader and its timers are stopped because of overload. */
+  get isPostponingExpiry(): boolean {
+    return this.#isOpen && this.#isOverloaded;
   }
 
   /**
@@ -185,16 +194,22 @@ export class LeaderDuties {
    */
   advance(): void {
     const nowMs = this.#deps.clock.nowMs();
-    this.#sessionTimers.advance(nowMs - this.#advancedAtMs);
-    this.#checkTimers.advance(nowMs - this.#advancedAtMs);
+    const elapsedMs = nowMs - this.#advancedAtMs;
+    this.#sessionTimers.advance(elapsedMs, this.#isOverloaded);
+    this.#checkTimers.advance(elapsedMs, this.#isOverloaded);
+    if (this.isPostponingExpiry) this.postponedMs += elapsedMs;
     this.#advancedAtMs = nowMs;
   }
 
-  /** Runs the leader's periodic work. Called once per session tick. */
-  tick(): void {
+  /**
+   * Runs the leader's periodic work. Called once per session tick. `isOverloaded` is true if any
+   * reachable member is overloaded.
+   */
+  tick(isOverloaded = false): void {
+    this.#isOverloaded = isOverloaded;
     if (!this.#isOpen) return;
     this.advance();
-    this.#reaper.tick(this.#advancedAtMs - this.#tickedAtMs);
+    this.#reaper.tick(this.#advancedAtMs - this.#tickedAtMs, isOverloaded);
     this.#tickedAtMs = this.#advancedAtMs;
     this.#reviewSessions();
     this.#confirmReports();

@@ -2,14 +2,23 @@
  * The clock and the timer wheel behind the leader's timers for sessions and health checks. Neither
  * is replicated: a new leader creates them anew.
  */
+import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../model/limits.js';
+
+/** A reading of a `CreditedClock`, from which a timeout is counted. */
+export interface Instant {
+  readonly now: number;
+  /** The part of `now` during which a member was overloaded. */
+  readonly overloadedMs: number;
+}
 
 /**
  * A clock that runs on *credited* time: each step adds at most two tick lengths, so a pause of the
- * leader expires nothing (contract S6).
+ * leader expires nothing (contract S6). It also decides for every kind of timer how overload
+ * postpones it (contract S19).
  */
 export class CreditedClock {
   readonly #tickMs: number;
-  #now = 0;
+  #instant: Instant = { now: 0, overloadedMs: 0 };
 
   constructor(tickMs: number) {
     this.#tickMs = tickMs;
@@ -17,11 +26,30 @@ export class CreditedClock {
 
   /** Milliseconds since the clock was created, excluding process pauses. */
   get now(): number {
-    return this.#now;
+    return this.#instant.now;
   }
 
-  advance(elapsedMs: number): void {
-    this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
+  get instant(): Instant {
+    return this.#instant;
+  }
+
+  /** `isOverloaded` is true if any member was overloaded during the elapsed time. */
+  advance(elapsedMs: number, isOverloaded = false): void {
+    const creditedMs = Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
+    const { now, overloadedMs } = this.#instant;
+    this.#instant = {
+      now: now + creditedMs,
+      overloadedMs: overloadedMs + (isOverloaded ? creditedMs : 0),
+    };
+  }
+
+  /**
+   * Returns when a timeout ends if there is no further overload. Time during which a member was
+   * overloaded does not count, because the client may have been waiting for that member.
+   */
+  getDeadline(start: Instant, timeoutMs: number): number {
+    const overloadedMs = this.#instant.overloadedMs - start.overloadedMs;
+    return start.now + timeoutMs + Math.min(overloadedMs, EXPIRY_POSTPONEMENT_MS_MAX);
   }
 }
 

@@ -55,7 +55,7 @@ describe('a follower partitioned from its leader', () => {
     trio.partitioned.add(trio.idOf(follower));
     touch(client, 2);
     trio.advance(3_000);
-    expect(client.takeDeliveries()).toEqual(['stale']);
+    expect(client.takeDeliveries()).toEqual(['progress', 'stale']);
   });
 
   it('a follower that reconnects to its leader delivers the missed events and then LIVE', () => {

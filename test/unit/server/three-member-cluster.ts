@@ -30,6 +30,9 @@ export class ThreeMemberCluster {
   readonly partitioned = new Set<MemberId>();
   /** Members that can send to their peers but receive nothing (an asymmetric partition). */
   readonly inboundBlocked = new Set<MemberId>();
+  /** Members whose event loop has no idle time. */
+  readonly saturated = new Set<Core>();
+  readonly #idleMs = VOTERS.map(() => 0);
   #inFlight: {
     readonly from: MemberId;
     readonly to: MemberId;
@@ -62,7 +65,10 @@ export class ThreeMemberCluster {
   advance(ms: number): void {
     for (let remainingMs = ms; remainingMs > 0; remainingMs -= STEP_MS) {
       this.nowMs += STEP_MS;
-      for (const core of this.cores) core.tick();
+      for (const [i, core] of this.cores.entries()) {
+        if (!this.saturated.has(core)) this.#idleMs[i]! += STEP_MS;
+        core.tick();
+      }
       this.turn();
     }
   }
@@ -141,6 +147,7 @@ export class ThreeMemberCluster {
       tree: new Tree({ historyEventsMax, historyBytesMax }),
       appliedAt,
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
+      idleMs: () => this.#idleMs[i]!,
       tuning,
       describeSelf: () => memberInfo,
       sessionEnded: (cause) => void this.sessionEndCauses.push(cause),

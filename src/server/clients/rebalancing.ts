@@ -1,0 +1,36 @@
+/**
+ * Decides when a member moves clients to another. A restarted member starts with none, and without
+ * rebalancing, too many would reconnect at once when the next member fails.
+ */
+import type { MemberId } from '../../model/id-types.js';
+import { REBALANCE_MARGIN_STREAMS, REBALANCE_RATIO, REBALANCE_SHARE } from '../limits.js';
+import type { MemberView } from '../member-api.js';
+
+export interface RebalancePlan {
+  /** The client address of the healthy voter with the fewest session streams. */
+  readonly address: string;
+  /** Number of streams to move there in this interval. */
+  readonly streams: number;
+}
+
+/** Returns undefined if the member `self` should keep its clients. */
+export function planRebalance(
+  self: MemberId,
+  members: readonly MemberView[],
+): RebalancePlan | undefined {
+  const ownStreams = members.find(({ status }) => status.id === self)?.status.sessionStreams ?? 0;
+  const [target] = members
+    .filter(canTakeClients)
+    .map(({ status }) => status)
+    .sort((a, b) => a.sessionStreams - b.sessionStreams);
+  if (target === undefined) return undefined;
+  if (ownStreams < REBALANCE_RATIO * target.sessionStreams + REBALANCE_MARGIN_STREAMS)
+    return undefined;
+  return { address: target.clientAddress, streams: Math.ceil(ownStreams * REBALANCE_SHARE) };
+}
+
+function canTakeClients({ reachable, isVoter, status }: MemberView): boolean {
+  const { hasQuorum, isOverloaded, disk, role } = status;
+  const isHealthy = hasQuorum && !isOverloaded && disk === 'ok' && role !== 'quarantined';
+  return reachable && isVoter && isHealthy;
+}
