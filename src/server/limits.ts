@@ -30,6 +30,11 @@ export const CHECK_HEARTBEATS_PER_MESSAGE_MAX = 250;
  * closed for missing permissions. It bounds the work, so that heartbeats are not delayed.
  */
 export const EXPIRIES_PER_TICK_MAX = 200;
+/**
+ * The leader ends no further session in a session tick once those that it has ended own this many
+ * nodes. Removing them takes every member about 20 ms, and later writes wait for that.
+ */
+export const EXPIRED_NODES_PER_TICK_MAX = 500;
 
 // ---- Overload ----
 /** Event loop utilization from which a member counts as saturated. */

@@ -121,10 +121,10 @@ export interface PlaceholderSessionView {
   /** When the placeholder was created, in Unix milliseconds by the leader's clock. */
   readonly since: number;
   /**
-   * The paths of the instances that the placeholder session owns. Empty once all of them have
+   * The number of instances that the placeholder session owns. It is 0 once all of them have
    * registered again or were removed.
    */
-  readonly paths: readonly string[];
+  readonly instanceCount: number;
 }
 
 /** The RBAC policy without its mutators. Only log entries may change it. */
@@ -320,14 +320,13 @@ export class TreeView {
       openedTime,
       ephemerals,
     } of placeholders) {
-      const paths = [...ephemerals].map(({ path }) => path);
       yield {
         session: id,
         epoch,
         lastRevision,
         placeholderKind: placeholderKind!,
         since: openedTime,
-        paths,
+        instanceCount: ephemerals.size,
       };
     }
   }

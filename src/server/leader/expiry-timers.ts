@@ -17,7 +17,11 @@ import type { SessionInfo } from '../../model/session.js';
 import type { OwnerReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/state-queries.js';
-import { EXPIRIES_PER_TICK_MAX, REAPS_PER_TICK_MAX } from '../limits.js';
+import {
+  EXPIRED_NODES_PER_TICK_MAX,
+  EXPIRIES_PER_TICK_MAX,
+  REAPS_PER_TICK_MAX,
+} from '../limits.js';
 import { CreditedClock, type Instant, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export type TimedSession = Pick<
@@ -220,10 +224,10 @@ export class SessionExpiryWheel {
 
   /**
    * Returns up to `limit` sessions whose timer has expired. They remain due until they are ended or
-   * touched.
+   * touched. If `admit` rejects a session, the next call starts with that one.
    */
-  findDue(limit: number): DueSession[] {
-    return this.#wheel.findDue(limit).map((timer) => {
+  findDue(limit: number, admit?: (timer: Pick<DueSession, 'session'>) => boolean): DueSession[] {
+    return this.#wheel.findDue(limit, admit).map((timer) => {
       return { session: timer.session, epoch: timer.epoch, cause: this.#getExpiryCause(timer)! };
     });
   }
@@ -430,7 +434,7 @@ function toOverrideKey({ service, id, revision }: Omit<ExpireOverride, 'kind'>):
 }
 
 interface SessionReviewDeps {
-  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewOwners'> };
+  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewOwners' | 'session'> };
   /**
    * Returns the leader's own wall-clock time. Log timestamps are not used, because they stay ahead
    * long after a leader had a wrong clock, and would expire tokens that all members still accept.
@@ -467,7 +471,8 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
         rbac.mode === 'enforce' ? state.tree.reviewOwners(time)[Symbol.iterator]() : undefined;
     }
     let remainingBudget = EXPIRIES_PER_TICK_MAX;
-    for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0; i++) {
+    let remainingNodes = EXPIRED_NODES_PER_TICK_MAX;
+    for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0 && remainingNodes > 0; i++) {
       const nextReview = iterator?.next();
       if (nextReview?.done !== false) {
         iterator = undefined;
@@ -476,6 +481,8 @@ export function createSessionReviewer({ state, wallMs, propose }: SessionReviewD
       if (nextReview.value === undefined) continue;
       propose(nextReview.value);
       remainingBudget--;
+      if (nextReview.value.kind === 'reviewSession')
+        remainingNodes -= state.tree.session(nextReview.value.session)?.ephemeralCount ?? 0;
     }
   };
 }

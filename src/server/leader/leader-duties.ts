@@ -17,7 +17,7 @@ import type { SessionInfo } from '../../model/session.js';
 import type { Raft } from '../../raft/raft.js';
 import type { State } from '../../state/state-machine.js';
 import type { ReadIndexRounds } from '../clients/read-scheduler.js';
-import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
+import { EXPIRED_NODES_PER_TICK_MAX, EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import type { ProposalStats } from '../member-api.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
@@ -53,6 +53,12 @@ interface LeaderDutiesDeps {
   readonly log: LeaderLog;
   readonly rounds: ReadIndexRounds;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
+}
+
+/** A session expiry that waits for its quorum round. */
+interface PlannedExpiry extends DueSession {
+  /** The instances that are to be served as suspects. Undefined if the expiry is not a timeout. */
+  readonly servedPaths: ReadonlySet<string> | undefined;
 }
 
 type LeaderDutiesTuning = Pick<Tuning, 'sessionTickMs' | 'containerIdleMs'>;
@@ -213,7 +219,7 @@ export class LeaderDuties {
     this.#tickedAtMs = this.#advancedAtMs;
     this.#reviewSessions();
     this.#confirmReports();
-    const due = this.#sessionTimers.findDue(EXPIRIES_PER_TICK_MAX);
+    const due = this.#planExpiries();
     if (due.length > 0) this.#whenConfirmed(() => this.#expire(due));
     const dueChecks = this.#checkTimers.findDue(EXPIRIES_PER_TICK_MAX);
     if (dueChecks.length > 0) this.#whenConfirmed(() => this.#expireChecks(dueChecks));
@@ -325,24 +331,34 @@ export class LeaderDuties {
     return { ...sessionInfo, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
   }
 
-  #expire(due: readonly DueSession[]): void {
+  /** Returns the due sessions that fit into this tick's budgets. A session is never split (S12). */
+  #planExpiries(): PlannedExpiry[] {
+    const served = new Map<SessionId, ReadonlySet<string>>();
+    let nodeCount = 0;
+    const due = this.#sessionTimers.findDue(EXPIRIES_PER_TICK_MAX, ({ session: id }) => {
+      if (nodeCount >= EXPIRED_NODES_PER_TICK_MAX) return false;
+      const session = this.#deps.state.tree.session(id);
+      if (session === undefined) return true;
+      nodeCount += session.ephemeralCount;
+      const isTimeout = !session.isPlaceholder && this.#sessionTimers.isSilent(id);
+      if (!isTimeout) return true;
+      const paths = this.#suspects.selectServed(session);
+      if (paths !== undefined) served.set(id, paths);
+      return paths !== undefined;
+    });
+    return due.map((expiry) => ({ ...expiry, servedPaths: served.get(expiry.session) }));
+  }
+
+  #expire(due: readonly PlannedExpiry[]): void {
     const { state, log } = this.#deps;
-    const { tree } = state;
-    const expiring = due.filter(
-      (candidate) =>
-        tree.session(candidate.session) !== undefined &&
-        this.#sessionTimers.confirmExpiry(candidate),
-    );
-    const timedOut = new Set(
-      expiring
-        .map(({ session }) => session)
-        .filter((id) => !tree.session(id)!.isPlaceholder && this.#sessionTimers.isSilent(id)),
-    );
-    const listedSessions = this.#suspects.selectListed([...timedOut]);
-    for (const { session, epoch, cause } of expiring) {
-      const { lastRevision } = tree.session(session)!;
-      const suspectListing = listedSessions.has(session) ? 'listed' : 'unlisted';
-      const suspects = timedOut.has(session) ? suspectListing : 'none';
+    for (const expiry of due) {
+      const { session, epoch, cause, servedPaths } = expiry;
+      const lastRevision = state.tree.session(session)?.lastRevision;
+      if (lastRevision === undefined || !this.#sessionTimers.confirmExpiry(expiry)) continue;
+      const isTimeout = servedPaths !== undefined;
+      if (isTimeout) this.#suspects.timeoutProposed(session, servedPaths);
+      const suspectListing = servedPaths?.size === 0 ? 'unlisted' : 'listed';
+      const suspects = isTimeout ? suspectListing : 'none';
       const target = { session, epoch, lastRevision, term: log.term };
       this.propose({ kind: 'expireSession', ...target, cause, suspects });
     }
@@ -360,7 +376,7 @@ export class LeaderDuties {
   #expireEmptyPlaceholders(): void {
     const { state, log } = this.#deps;
     const emptyPlaceholders = [...state.tree.placeholderSessions()].filter(
-      ({ paths }) => paths.length === 0,
+      ({ instanceCount }) => instanceCount === 0,
     );
     if (emptyPlaceholders.length === 0) return;
     this.#whenConfirmed(() => {

@@ -27,6 +27,7 @@ import { NO_SESSION, type SessionId } from '../../model/id-types.js';
 import { isHealthy } from '../../model/instance.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { parentPath } from '../../model/path.js';
+import type { SessionInfo } from '../../model/session.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import type {
   AddressClaim,
@@ -46,8 +47,8 @@ import type { SessionExpiryWheel } from './expiry-timers.js';
  */
 const EVALUATE_EVERY_MS = 1_000;
 /**
- * Maximum number of instance records that the monitor reads per tick. Services not evaluated within
- * this budget wait for the next tick.
+ * Maximum number of instance records that the monitor reads per tick for evaluations, and again for
+ * the expiries of sessions. Services that do not fit into this budget wait for the next tick.
  */
 const READS_PER_TICK = 4_000;
 /** The fixed cost of evaluating a service, counted as this many instance reads. */
@@ -129,6 +130,13 @@ interface MonitoredService {
   planned: { readonly timer: SuspectTimer; readonly body: UpdateSuspect }[];
 }
 
+/** The instances of a service that will be served once those missing heartbeats have timed out. */
+interface Prediction {
+  readonly served: ReadonlySet<string>;
+  /** The prediction applies to the sessions whose timeout has elapsed by this time. */
+  readonly until: number;
+}
+
 interface ServiceSnapshot extends SuspectPolicy {
   readonly path: string;
   readonly suspectTimeoutMs: number;
@@ -148,14 +156,13 @@ export class SuspectMonitor {
   readonly #firstRevision: number;
   /**
    * Maps the path of each expiring instance that is to stay listed, because a partition is likely,
-   * to the time at which its expiry was proposed.
+   * to the time at which its expiry was proposed, oldest first.
    */
   readonly #cutOff = new Map<string, number>();
-  /**
-   * Cached predictions, by service path, of which instances will still be served after those
-   * missing heartbeats time out. Only large services are cached.
-   */
-  readonly #predictions = new Map<string, { served: ReadonlySet<string>; until: number }>();
+  /** Cached predictions by service path, which all sessions of a mass timeout share. */
+  readonly #predictions = new Map<string, Prediction>();
+  /** The value of `#reads` at this tick's first session timeout. Undefined if it has had none. */
+  #readsAtFirstTimeout: number | undefined;
   /** Running total of instance records read, used to limit the work per tick. */
   #reads = 0;
 
@@ -165,28 +172,32 @@ export class SuspectMonitor {
   }
 
   /**
-   * Returns the expiring sessions whose instances should stay in the catalog as suspects (timed
-   * out, but possibly still alive).
+   * Returns the instances of a timed-out session that should stay in the catalog as suspects, or
+   * undefined if this tick's read budget is used up. A call on the next tick continues the work.
    */
-  selectListed(sessions: readonly SessionId[]): ReadonlySet<SessionId> {
-    const { members } = this.#deps.state.tree;
-    const ownedInstances = sessions.flatMap((session) =>
-      [...members.pathsOwnedBy(session)].map((path) => ({ session, path })),
-    );
-    const listedSessions = new Set<SessionId>();
-    for (const [path, expiring] of groupBy(
-      ownedInstances,
-      (instance) => parentPath(instance.path)!,
-    )) {
-      const served = this.#servedIfSilentExpire(path);
-      for (const instance of expiring) {
-        this.#cutOff.delete(instance.path);
-        if (!served.has(instance.path)) continue;
-        listedSessions.add(instance.session);
-        this.#cutOff.set(instance.path, this.#deps.sessions.now);
+  selectServed({ id, timeoutMs }: SessionInfo): ReadonlySet<string> | undefined {
+    const { state, sessions } = this.#deps;
+    const timedOutAt = Math.min(sessions.getLastTouchTime(id)! + timeoutMs, sessions.now);
+    this.#readsAtFirstTimeout ??= this.#reads;
+    const servedPaths = new Set<string>();
+    for (const path of state.tree.members.pathsOwnedBy(id)) {
+      const service = parentPath(path)!;
+      let prediction = this.#predictions.get(service);
+      if (prediction === undefined || prediction.until < timedOutAt) {
+        if (this.#reads - this.#readsAtFirstTimeout >= READS_PER_TICK) return undefined;
+        prediction = this.#predict(service);
+        this.#predictions.set(service, prediction);
       }
+      if (prediction.served.has(path)) servedPaths.add(path);
     }
-    return listedSessions;
+    return servedPaths;
+  }
+
+  /** Called when a session's expiry is proposed, with the result of `selectServed`. */
+  timeoutProposed(session: SessionId, servedPaths: ReadonlySet<string>): void {
+    const { state, sessions } = this.#deps;
+    for (const path of state.tree.members.pathsOwnedBy(session)) this.#cutOff.delete(path);
+    for (const path of servedPaths) this.#cutOff.set(path, sessions.now);
   }
 
   /** Marks the services affected by the applied events for re-evaluation on the next tick. */
@@ -205,12 +216,8 @@ export class SuspectMonitor {
 
   /** Called once per session tick. */
   tick(): void {
-    const { state, sessions } = this.#deps;
-    const { members } = state.tree;
-    for (const [path, proposedAt] of this.#cutOff)
-      if (proposedAt < sessions.now - PROPOSAL_MS_MAX) this.#cutOff.delete(path);
-    for (const [path, { until }] of this.#predictions)
-      if (until <= sessions.now) this.#predictions.delete(path);
+    const { members } = this.#deps.state.tree;
+    this.#evictCaches();
     if (!members.hasSuspects && this.#services.size === 0) return;
     const paths = new Set(members.servicesWithSuspects());
     for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
@@ -224,22 +231,27 @@ export class SuspectMonitor {
     this.#proposePlanned();
   }
 
-  /**
-   * Predicts which instances will be served as suspects once those that are missing heartbeats have
-   * timed out.
-   */
-  #servedIfSilentExpire(path: string): ReadonlySet<string> {
+  #evictCaches(): void {
     const { now } = this.#deps.sessions;
-    const cachedPrediction = this.#predictions.get(path);
-    if (cachedPrediction !== undefined && cachedPrediction.until > now)
-      return cachedPrediction.served;
+    for (const [path, proposedAt] of this.#cutOff) {
+      if (proposedAt >= now - PROPOSAL_MS_MAX) break;
+      this.#cutOff.delete(path);
+    }
+    const mayHaveBacklog = this.#readsAtFirstTimeout !== undefined;
+    this.#readsAtFirstTimeout = undefined;
+    if (mayHaveBacklog) return;
+    for (const [path, { until }] of this.#predictions)
+      if (until <= now) this.#predictions.delete(path);
+  }
+
+  #predict(path: string): Prediction {
     const readsBefore = this.#reads;
     const service = this.#readService(path);
-    if (service.suspectTimeoutMs === 0) return new Set();
-    const served = this.#predictServed(service, this.#isSilent).servedForAnySide;
-    const pauseMs = this.#pauseSince(readsBefore);
-    if (pauseMs > 0) this.#predictions.set(path, { served, until: now + pauseMs });
-    return served;
+    const served =
+      service.suspectTimeoutMs === 0
+        ? new Set<string>()
+        : this.#predictServed(service, this.#isSilent).servedForAnySide;
+    return { served, until: this.#deps.sessions.now + this.#pauseSince(readsBefore) };
   }
 
   #pauseSince(readsBefore: number): number {

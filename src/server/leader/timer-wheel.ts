@@ -97,14 +97,15 @@ export class TimerWheel<Timer extends WheelTimer> extends CreditedClock {
 
   /**
    * Returns up to `limit` timers whose deadline has passed. They remain due until they are
-   * cancelled or postponed.
+   * cancelled or postponed. If `admit` rejects a timer, the next call starts with that one.
    */
-  findDue(limit: number): Timer[] {
+  findDue(limit: number, admit: (timer: Timer) => boolean = () => true): Timer[] {
     const due: Timer[] = [];
+    const canTake = (timer: Timer) => due.length < limit && admit(timer);
     const currentSlot = Math.floor(this.now / this.#tickMs);
     for (; this.#nextSlot <= currentSlot; this.#nextSlot++) {
       const slot = this.#slots.get(this.#nextSlot);
-      if (slot !== undefined && !this.#drainSlot(slot, limit, due)) break;
+      if (slot !== undefined && !this.#drainSlot(slot, canTake, due)) break;
       this.#slots.delete(this.#nextSlot);
     }
     for (const timer of due) this.#insert(timer, this.#nextSlot + RECHECK_TICKS);
@@ -112,15 +113,16 @@ export class TimerWheel<Timer extends WheelTimer> extends CreditedClock {
   }
 
   /**
-   * Collects the due timers of a slot and reschedules the others. Returns false if `limit` was
-   * reached first.
+   * Collects the due timers of a slot and reschedules the others. Returns false at the first due
+   * timer that cannot be taken.
    */
-  #drainSlot(slot: Set<Timer>, limit: number, due: Timer[]): boolean {
+  #drainSlot(slot: Set<Timer>, canTake: (timer: Timer) => boolean, due: Timer[]): boolean {
     for (const timer of slot) {
-      if (due.length >= limit) return false;
+      const isDue = this.#getDeadline(timer) <= this.now;
+      if (isDue && !canTake(timer)) return false;
       slot.delete(timer);
-      if (this.#getDeadline(timer) > this.now) this.schedule(timer);
-      else due.push(timer);
+      if (isDue) due.push(timer);
+      else this.schedule(timer);
     }
     return true;
   }

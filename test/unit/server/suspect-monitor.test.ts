@@ -113,7 +113,7 @@ describe('a mass timeout', () => {
     advance(TIMEOUT_MS);
     const reads = vi.spyOn(driver.tree.members, 'instances');
     for (const session of sessions) {
-      expect([...monitor.selectListed([session])]).toEqual([session]);
+      expect(monitor.selectServed(driver.tree.session(session)!)?.size).toBe(2_000);
       advance(TICK_MS);
     }
     expect(reads).toHaveBeenCalledTimes(1);

@@ -72,7 +72,9 @@ export class SuspectChecker {
     for (const { type, path, cause, data } of commit.events)
       if ((type === 'created' || type === 'changed') && cause !== 'loss' && isInstancePath(path))
         this.#checkRegistration(path, decodeAddress(data), commit);
-    const empty = [...this.#tree.placeholderSessions()].filter(({ paths }) => paths.length === 0);
+    const empty = [...this.#tree.placeholderSessions()].filter(
+      ({ instanceCount }) => instanceCount === 0,
+    );
     this.#emptySinceMs = new Map(
       empty.map(({ session }) => [session, this.#emptySinceMs.get(session) ?? commit.atMs]),
     );

@@ -86,11 +86,11 @@ class Cluster {
   }
 
   endEmptyPlaceholders(): this {
-    for (const { session, epoch, lastRevision, paths } of [
+    for (const { session, epoch, lastRevision, instanceCount } of [
       ...this.driver.tree.placeholderSessions(),
     ]) {
       const entryFields = { session, epoch, lastRevision, term: asTerm(this.driver.term) };
-      if (paths.length === 0)
+      if (instanceCount === 0)
         this.#apply({ kind: 'expireSession', ...entryFields, cause: 'expiry', suspects: 'none' });
     }
     return this;
