@@ -49,6 +49,7 @@ export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
  * the revision at which it registered.
  */
 export interface AddressClaim {
+  readonly addressKey: string;
   readonly owner: SessionId;
   readonly claimRevision: Revision;
 }
@@ -148,24 +149,26 @@ export class ServiceMembers {
   }
 
   /**
-   * Returns the registrations in a namespace that were written after `time`, grouped by address and
-   * port. Timed-out instances are skipped. It visits every instance node but parses only those that
-   * it returns.
+   * Visits every instance of a namespace. Yields its claim if it was written after `time` and has
+   * not timed out, and otherwise undefined. The iterator stays valid while the state changes, but
+   * may miss the instances that are added meanwhile.
    */
-  claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
+  *claimsSince(root: string, time: number): Iterable<AddressClaim | undefined> {
     const { nodes, suspects } = this.#state;
-    const claims = new Map<string, AddressClaim[]>();
-    for (const service of iterateChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
-      for (const node of iterateChildren(service)) {
-        if (readStatField(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined)
-          continue;
-        const { owner, createRevision, incarnation } = node.stat;
-        const claimRevision = createRevision > incarnation ? createRevision : incarnation;
-        const key = this.#getAddressKey(node);
-        if (!claims.has(key)) claims.set(key, []);
-        claims.get(key)!.push({ owner, claimRevision });
+    for (const service of copyChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
+      for (const node of copyChildren(service)) {
+        const isClaim =
+          readStatField(node, 'modifyTime') > time &&
+          suspects.get(node.path) === undefined &&
+          nodes.get(node.path) === node;
+        yield isClaim ? this.#toClaim(node) : undefined;
       }
-    return claims;
+  }
+
+  #toClaim(node: NodeRecord): AddressClaim {
+    const { owner, createRevision, incarnation } = node.stat;
+    const claimRevision = createRevision > incarnation ? createRevision : incarnation;
+    return { addressKey: this.#getAddressKey(node), owner, claimRevision };
   }
 
   #getAddressKey(node: NodeRecord): string {
@@ -206,6 +209,12 @@ function decodeMember(
   if (instance === undefined) return {};
   const { state, tags, suspect } = instance;
   return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };
+}
+
+function copyChildren(node: NodeRecord | undefined): readonly NodeRecord[] {
+  const children: NodeRecord[] = [];
+  node?.children?.appendTo(children);
+  return children;
 }
 
 function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRecord> {

@@ -25,7 +25,6 @@ import type { UpdateSuspect } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_SESSION, type SessionId } from '../../model/id-types.js';
 import { isHealthy } from '../../model/instance.js';
-import { extractNamespaceRoot } from '../../model/namespace.js';
 import { parentPath } from '../../model/path.js';
 import type { SessionInfo } from '../../model/session.js';
 import { NO_SETTINGS } from '../../model/settings.js';
@@ -35,8 +34,8 @@ import type {
   SuspectInfo,
 } from '../../state/service-instance-reader.js';
 import type { State } from '../../state/state-machine.js';
-import { addressKey } from '../../state/suspect-instances.js';
 import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
+import { AddressClaimScanner } from './address-claim-scanner.js';
 import type { CheckTimers } from './check-timers.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
 
@@ -119,6 +118,8 @@ interface SuspectTimer {
   isPending: boolean;
   /** True if another instance has registered at the suspect's address and port. */
   isReplaced: boolean;
+  /** Recent registrations at the suspect's address and port, once they have been searched for. */
+  claims: readonly AddressClaim[] | undefined;
 }
 
 interface MonitoredService {
@@ -163,12 +164,19 @@ export class SuspectMonitor {
   readonly #predictions = new Map<string, Prediction>();
   /** The value of `#reads` at this tick's first session timeout. Undefined if it has had none. */
   #readsAtFirstTimeout: number | undefined;
+  readonly #claimScanner: AddressClaimScanner;
   /** Running total of instance records read, used to limit the work per tick. */
   #reads = 0;
 
   constructor(deps: SuspectMonitorDeps) {
     this.#deps = deps;
     this.#firstRevision = deps.state.tree.revision;
+    this.#claimScanner = new AddressClaimScanner(deps.state, (suspect, claims) => {
+      const timer = this.#findTimer(suspect.path);
+      if (timer?.revision !== suspect.row.revision) return;
+      timer.claims = claims;
+      if (timer.wasSelected || timer.hold !== undefined) this.#listUnlessReplaced(suspect);
+    });
   }
 
   /**
@@ -210,7 +218,7 @@ export class SuspectMonitor {
   }
 
   updateApplied({ path }: UpdateSuspect): void {
-    const timer = this.#services.get(parentPath(path)!)?.timers.get(path);
+    const timer = this.#findTimer(path);
     if (timer !== undefined) timer.isPending = false;
   }
 
@@ -218,16 +226,14 @@ export class SuspectMonitor {
   tick(): void {
     const { members } = this.#deps.state.tree;
     this.#evictCaches();
-    if (!members.hasSuspects && this.#services.size === 0) return;
+    if (!members.hasSuspects && this.#services.size === 0) return this.#claimScanner.tick();
     const paths = new Set(members.servicesWithSuspects());
     for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
     for (const path of paths)
       if (!this.#services.has(path))
         this.#services.set(path, { timers: new Map(), dueAt: 0, pausedUntil: 0, planned: [] });
-    for (const [root, suspects] of groupBy(this.#evaluateDue(), ({ path }) =>
-      extractNamespaceRoot(path),
-    ))
-      this.#listUnlessReplaced(root, suspects);
+    for (const suspect of this.#evaluateDue()) this.#listUnlessReplaced(suspect);
+    this.#claimScanner.tick();
     this.#proposePlanned();
   }
 
@@ -343,7 +349,17 @@ export class SuspectMonitor {
     const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
     const isHeld = isListed && (isInherited || wasCutOff || source === 'probe');
     const hold = isHeld ? ({ reason, until: now + timeoutMs } as const) : undefined;
-    return { revision, timedOutAt, hold, wasSelected: false, isPending: false, isReplaced: false };
+    // An instance whose probe timed out is still registered, so no other one replaces it.
+    const claims = source === 'probe' ? [] : undefined;
+    return {
+      revision,
+      timedOutAt,
+      hold,
+      claims,
+      wasSelected: false,
+      isPending: false,
+      isReplaced: false,
+    };
   }
 
   /**
@@ -449,35 +465,23 @@ export class SuspectMonitor {
   }
 
   /**
-   * Plans to list each suspect (a timed-out instance that may still be alive), or to remove it if
-   * another instance has taken over its address and port. The state machine handles takeovers after
-   * the timeout. Those between the last heartbeat and the timeout are detected here, because that
-   * requires searching the whole namespace.
+   * Plans to list a suspect, or to remove it if another instance has taken over its address and
+   * port. The first time, the decision waits for a scan of the namespace.
    */
-  #listUnlessReplaced(root: string, suspects: readonly SuspectInfo[]): void {
-    const { state, sessions } = this.#deps;
-    // Search back two session timeouts rather than one, because a leader change restarts the
-    // session timers.
-    const searchStartTime = suspects.reduce(
-      (earliestTime, { row }) => Math.min(earliestTime, row.time - 2 * row.timeoutMs),
-      Number.POSITIVE_INFINITY,
-    );
-    const claims = state.tree.members.claimsSince(root, searchStartTime);
-    for (const suspect of suspects) {
-      const { row } = suspect;
-      const timer = this.#getTimer(suspect);
-      const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
-      // A newer registration at the same address replaces the timed-out instance only if it kept
-      // sending heartbeats. Otherwise it is just another service of the same unreachable server.
-      const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
-        claimRevision > row.claimRevision &&
-        (owner === NO_SESSION || (sessions.getLastTouchTime(owner) ?? 0) > silentFrom);
-      const claimsAtAddress =
-        row.source === 'session' && claims.size > 0 ? claims.get(addressKey(row)) : [];
-      timer.isReplaced = claimsAtAddress?.some(isSuccessor) ?? false;
-      if (timer.isReplaced) this.#plan(suspect, 'end');
-      else if (!suspect.isListed) this.#plan(suspect, 'list');
-    }
+  #listUnlessReplaced(suspect: SuspectInfo): void {
+    const { sessions } = this.#deps;
+    const { path, row } = suspect;
+    const timer = this.#findTimer(path)!;
+    if (timer.claims === undefined) return this.#claimScanner.add(suspect);
+    const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
+    // A newer registration at the same address replaces the timed-out instance only if it kept
+    // sending heartbeats. Otherwise it is just another service of the same unreachable server.
+    const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
+      claimRevision > row.claimRevision &&
+      (owner === NO_SESSION || (sessions.getLastTouchTime(owner) ?? 0) > silentFrom);
+    timer.isReplaced = timer.claims.some(isSuccessor);
+    if (timer.isReplaced) this.#plan(suspect, 'end');
+    else if (!suspect.isListed) this.#plan(suspect, 'list');
   }
 
   #plan(suspect: SuspectInfo, action: UpdateSuspect['action']): void {
@@ -502,8 +506,8 @@ export class SuspectMonitor {
     }
   }
 
-  #getTimer({ path }: SuspectInfo): SuspectTimer {
-    return this.#services.get(parentPath(path)!)!.timers.get(path)!;
+  #findTimer(path: string): SuspectTimer | undefined {
+    return this.#services.get(parentPath(path)!)?.timers.get(path);
   }
 
   *#instances(service: string): Iterable<ServiceMember> {

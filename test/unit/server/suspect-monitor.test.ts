@@ -133,6 +133,22 @@ describe('a mass timeout', () => {
     );
   });
 
+  it('searches a large namespace for reused ports once, over several ticks, before it lists suspects', () => {
+    const driver = createDriver();
+    const session = registerInstances(driver, webServices(500));
+    const { time } = driver;
+    registerInstances(driver, webServices(2_500).fill('billing'), 500);
+    driver.time = time;
+    expire(driver, session, 'unlisted');
+    const scans = vi.spyOn(driver.tree.members, 'claimsSince');
+    const { advance } = becomeLeader(driver);
+    advance(2 * TICK_MS);
+    expect(instanceCount(driver)).toBe(0);
+    advance(5 * TICK_MS);
+    expect(instanceCount(driver)).toBe(499);
+    expect(scans).toHaveBeenCalledTimes(1);
+  });
+
   it('the leader removes all timed-out instances whose ports were reused, even if that takes more than one tick', () => {
     const [driver, count] = [createDriver(), EXPIRIES_PER_TICK_MAX + 10];
     const session = registerInstances(driver, webServices(count));

@@ -1,0 +1,76 @@
+/**
+ * Finds the registrations that took a suspect's address and port between its last heartbeat and its
+ * timeout; the state machine handles later ones. That requires a scan of the whole namespace, so a
+ * scan is incremental and serves all suspects that were queued when it began.
+ */
+import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
+import { groupBy } from '../../lib/collections/group-by.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import type { AddressClaim, SuspectInfo } from '../../state/service-instance-reader.js';
+import type { State } from '../../state/state-machine.js';
+import { addressKey } from '../../state/suspect-instances.js';
+
+/** Maximum number of instances that are visited per tick, which takes up to 10 ms. */
+const VISITS_PER_TICK = 16_000;
+/** The cost of parsing the address of an instance, counted as this many visits. */
+const VISITS_PER_PARSE = 16;
+
+type ClaimsListener = (suspect: SuspectInfo, claims: readonly AddressClaim[]) => void;
+
+export class AddressClaimScanner {
+  readonly #state: State;
+  readonly #onScanned: ClaimsListener;
+  /** The suspects of the current and the next scan. The suspect table bounds their number. */
+  readonly #queued = new Map<SuspectRow, SuspectInfo>();
+  /** The scan in progress, which yields the cost of each step. */
+  #scan: Iterator<number> | undefined;
+
+  constructor(state: State, onScanned: ClaimsListener) {
+    this.#state = state;
+    this.#onScanned = onScanned;
+  }
+
+  add(suspect: SuspectInfo): void {
+    this.#queued.set(suspect.row, suspect);
+  }
+
+  /** Called once per session tick. */
+  tick(): void {
+    for (let visits = 0; visits < VISITS_PER_TICK && this.#queued.size > 0; ) {
+      this.#scan ??= this.#scanQueued();
+      const step = this.#scan.next();
+      if (step.done === true) this.#scan = undefined;
+      else visits += step.value;
+    }
+  }
+
+  *#scanQueued(): Generator<number> {
+    const byRoot = groupBy([...this.#queued.keys()], ({ path }) => extractNamespaceRoot(path));
+    for (const [root, rows] of byRoot) {
+      // Search back two session timeouts rather than one, because a leader change restarts the
+      // session timers.
+      const startTime = rows.reduce(
+        (earliestTime, { time, timeoutMs }) => Math.min(earliestTime, time - 2 * timeoutMs),
+        Number.POSITIVE_INFINITY,
+      );
+      const claims = yield* this.#collectClaims(root, startTime);
+      for (const row of rows) {
+        yield claims.size > 0 ? VISITS_PER_PARSE : 1;
+        const claimsAtAddress = claims.size > 0 ? claims.get(addressKey(row)) : undefined;
+        this.#onScanned(this.#queued.get(row)!, claimsAtAddress ?? []);
+        this.#queued.delete(row);
+      }
+    }
+  }
+
+  *#collectClaims(root: string, time: number): Generator<number, Map<string, AddressClaim[]>> {
+    const claims = new Map<string, AddressClaim[]>();
+    for (const claim of this.#state.tree.members.claimsSince(root, time)) {
+      yield claim === undefined ? 1 : VISITS_PER_PARSE;
+      if (claim === undefined) continue;
+      if (!claims.has(claim.addressKey)) claims.set(claim.addressKey, []);
+      claims.get(claim.addressKey)!.push(claim);
+    }
+    return claims;
+  }
+}
