@@ -210,7 +210,8 @@ interface PendingTouch {
 export class SessionReporter {
   readonly #touched = new Map<SessionId, Touch>();
   readonly #closed = new Map<SessionId, number>();
-  #pendingTouches: PendingTouch[] = [];
+  /** The heartbeats that wait for a response, by session and oldest first. */
+  readonly #pendingTouches = new Map<SessionId, PendingTouch[]>();
   /**
    * For each connection, the session heartbeat (touch) that is waiting for the next report to the
    * leader. Multiple heartbeats from one connection are coalesced.
@@ -251,7 +252,7 @@ export class SessionReporter {
 
   /** True if there are touches or disconnects that the leader has not confirmed yet. */
   get hasUpdates(): boolean {
-    return this.#touched.size > 0 || this.#closed.size > 0 || this.#pendingTouches.length > 0;
+    return this.#touched.size > 0 || this.#closed.size > 0 || this.#pendingTouches.size > 0;
   }
 
   /**
@@ -286,7 +287,7 @@ export class SessionReporter {
       return;
     }
     const pendingTouch = { connection, session, respond, report: 0 };
-    this.#pendingTouches.push(pendingTouch);
+    this.#pendingTouches.set(session, [...(this.#pendingTouches.get(session) ?? []), pendingTouch]);
     this.#unreported.set(connection, pendingTouch);
   }
 
@@ -310,8 +311,7 @@ export class SessionReporter {
   ended(session: SessionId): void {
     this.#closed.delete(session);
     this.#touched.delete(session);
-    for (const pendingTouch of this.#removePendingTouches(new Set([session])))
-      pendingTouch.respond(false);
+    for (const pendingTouch of this.#removePendingTouches(session)) pendingTouch.respond(false);
   }
 
   /**
@@ -322,10 +322,7 @@ export class SessionReporter {
   reconcile(getEpoch: (session: SessionId) => number | undefined): void {
     for (const [session, epoch] of this.#closed)
       if (getEpoch(session) !== epoch) this.#closed.delete(session);
-    const trackedSessions = new Set([
-      ...this.#touched.keys(),
-      ...this.#pendingTouches.map((pendingTouch) => pendingTouch.session),
-    ]);
+    const trackedSessions = new Set([...this.#touched.keys(), ...this.#pendingTouches.keys()]);
     for (const session of trackedSessions) if (getEpoch(session) === undefined) this.ended(session);
   }
 
@@ -334,12 +331,11 @@ export class SessionReporter {
    * `TOUCH_AGE_MS_MAX`. The client gets no response and must send another.
    */
   dropExpiredTouches(nowMs: number): void {
-    const expiredSessions = new Set<SessionId>();
-    for (const [session, touch] of this.#touched)
-      if (touch.atMs < nowMs - TOUCH_AGE_MS_MAX) expiredSessions.add(session);
-    if (expiredSessions.size === 0) return;
-    for (const session of expiredSessions) this.#touched.delete(session);
-    this.#removePendingTouches(expiredSessions);
+    for (const [session, touch] of this.#touched) {
+      if (touch.atMs >= nowMs - TOUCH_AGE_MS_MAX) continue;
+      this.#touched.delete(session);
+      this.#removePendingTouches(session);
+    }
   }
 
   /**
@@ -372,8 +368,9 @@ export class SessionReporter {
     while (this.#sent[0]!.atMs < atMs - TOUCH_AGE_MS_MAX) this.#sent.shift();
     for (const touch of this.#touched.values())
       if (touch.report === 0) touch.report = lastPartNumber;
-    for (const pendingTouch of this.#pendingTouches)
-      if (pendingTouch.report === 0) pendingTouch.report = lastPartNumber;
+    for (const touches of this.#pendingTouches.values())
+      for (const pendingTouch of touches)
+        if (pendingTouch.report === 0) pendingTouch.report = lastPartNumber;
     this.#unreported.clear();
   }
 
@@ -403,19 +400,22 @@ export class SessionReporter {
     this.#sent = this.#sent.filter((report) => report.first > last);
     for (const [session, touch] of this.#touched)
       if (touch.report !== 0 && touch.report <= last) this.#touched.delete(session);
-    this.#pendingTouches = this.#pendingTouches.filter((pendingTouch) => {
-      if (pendingTouch.connection.isClosed) return false;
-      if (pendingTouch.report === 0 || pendingTouch.report > last) return true;
-      if (!refused.has(pendingTouch.session)) pendingTouch.respond(true);
-      return false;
-    });
+    for (const [session, touches] of this.#pendingTouches) {
+      const remaining = touches.filter((pendingTouch) => {
+        if (pendingTouch.connection.isClosed) return false;
+        if (pendingTouch.report === 0 || pendingTouch.report > last) return true;
+        if (!refused.has(pendingTouch.session)) pendingTouch.respond(true);
+        return false;
+      });
+      if (remaining.length > 0) this.#pendingTouches.set(session, remaining);
+      else this.#pendingTouches.delete(session);
+    }
   }
 
-  #removePendingTouches(sessions: ReadonlySet<SessionId>): readonly PendingTouch[] {
-    const removedTouches = this.#pendingTouches.filter(({ session }) => sessions.has(session));
+  #removePendingTouches(session: SessionId): readonly PendingTouch[] {
+    const removedTouches = this.#pendingTouches.get(session) ?? [];
+    this.#pendingTouches.delete(session);
     for (const { connection } of removedTouches) this.#unreported.delete(connection);
-    if (removedTouches.length > 0)
-      this.#pendingTouches = this.#pendingTouches.filter(({ session }) => !sessions.has(session));
     return removedTouches.filter(({ connection }) => !connection.isClosed);
   }
 }

@@ -2,7 +2,7 @@
  * Tests session reports, the batches of client heartbeats and disconnects that a member sends to
  * the leader, and when a heartbeat may be acknowledged to the client (contract S2).
  */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
 import { asIndex, asTerm, type SessionId } from '../../../src/model/id-types.js';
@@ -47,6 +47,17 @@ class Fixture {
 }
 
 describe('a session heartbeat (touch)', () => {
+  it('the end of a session does not look up the pending heartbeats of other sessions', () => {
+    const fixture = new Fixture();
+    for (let session = 1; session <= 1_000; session++) fixture.touch(session, 0);
+    const filter = vi.spyOn(Array.prototype, 'filter');
+    fixture.reports.ended(sid(7));
+    const visited = filter.mock.contexts.flat().length;
+    filter.mockRestore();
+    expect(visited).toBeLessThan(10);
+    expect(fixture.acknowledged).toEqual(['7 ended']);
+  });
+
   it('a heartbeat is acknowledged exactly once, when the leader confirms a report that carried it', () => {
     const fixture = new Fixture();
     const before = fixture.reports.build(0)[0]!;
