@@ -1,8 +1,9 @@
 /**
  * Wraps a member's transport so that input is queued while its process is paused, as in a socket's
- * receive buffer.
+ * receive buffer, and so that the process is charged for every frame.
  */
 import type { Transport, TransportHandler } from '../../src/transport/transport.js';
+import { COSTS } from './cpu.js';
 import type { SimProcess } from './process.js';
 
 export function createPausableTransport(transport: Transport, process: SimProcess): Transport {
@@ -10,7 +11,11 @@ export function createPausableTransport(transport: Transport, process: SimProces
     address: transport.address,
     start: (handler: TransportHandler) =>
       transport.start({
-        receive: (from, messages) => process.run(() => handler.receive(from, messages)),
+        receive: (from, messages) =>
+          process.run(() => {
+            process.charge(COSTS.peerFrame);
+            handler.receive(from, messages);
+          }),
         connected: (peer) => process.run(() => handler.connected(peer)),
         peerDown: (peer) => process.run(() => handler.peerDown(peer)),
         onSuperseded: (by) => process.run(() => handler.onSuperseded(by)),
@@ -23,7 +28,10 @@ export function createPausableTransport(transport: Transport, process: SimProces
       }),
     setPeers: (peers) => transport.setPeers(peers),
     disconnectMember: (member) => transport.disconnectMember(member),
-    send: (to, messages) => transport.send(to, messages),
+    send: (to, messages) => {
+      process.charge(COSTS.peerFrame);
+      transport.send(to, messages);
+    },
     fetchCheckpoint: (from, request) =>
       yieldWhileRunning(transport.fetchCheckpoint(from, request), process),
     forwardRequest: (member, request, timeoutMs) =>

@@ -1,7 +1,9 @@
 /**
  * A simulated OS process. It can be paused, as by SIGSTOP or a suspended machine. Tasks that arrive
- * during a pause are queued and run when it resumes.
+ * during a pause are queued and run when it resumes. They are also queued while the process is busy
+ * with work that it was charged for. One pass over the queue is an event-loop iteration.
  */
+import { Cpu } from './cpu.js';
 import type { World } from './world.js';
 
 export class SimProcess {
@@ -10,9 +12,31 @@ export class SimProcess {
   #isPaused = false;
   #queuedTasks: (() => void)[] = [];
   readonly #turnRejecters = new Set<() => void>();
+  readonly cpu: Cpu;
+  #isDraining = false;
+  #busyUntilMs = 0;
+  #chargedMs = 0;
 
-  constructor(world: World) {
+  constructor(world: World, cpu = new Cpu()) {
     this.#world = world;
+    this.cpu = cpu;
+  }
+
+  /** Total time for which the process has been busy. */
+  get busyMs(): number {
+    return this.#chargedMs - this.#remainingBusyMs;
+  }
+
+  get #remainingBusyMs(): number {
+    return Math.max(0, this.#busyUntilMs - this.#world.nowMs());
+  }
+
+  /** Accounts for work of the current task, which delays the next one. */
+  charge(units: number): void {
+    const costMs = units * this.cpu.unitMs;
+    this.cpu.usedUnits += units;
+    this.#chargedMs += costMs;
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#world.nowMs()) + costMs;
   }
 
   get isPaused(): boolean {
@@ -20,13 +44,15 @@ export class SimProcess {
   }
 
   /**
-   * Runs a task in the process, or queues it while the process is paused. All input must go through
-   * here.
+   * Runs a task in the process, or queues it while the process is paused or busy. All input must go
+   * through here.
    */
   run(task: () => void): void {
     if (this.#isDead) return;
-    if (this.#isPaused || this.#queuedTasks.length > 0) this.#queuedTasks.push(task);
-    else task();
+    if (!this.#isPaused && this.#queuedTasks.length === 0 && this.#remainingBusyMs === 0)
+      return task();
+    this.#queuedTasks.push(task);
+    this.#scheduleNextQueued();
   }
 
   pause(): void {
@@ -35,7 +61,13 @@ export class SimProcess {
 
   resume(): void {
     this.#isPaused = false;
-    this.#world.schedule(0, () => this.#runNextQueued());
+    this.#scheduleNextQueued();
+  }
+
+  #scheduleNextQueued(): void {
+    if (this.#isDraining || this.#isPaused || this.#queuedTasks.length === 0) return;
+    this.#isDraining = true;
+    this.#world.schedule(this.#remainingBusyMs, () => this.#runNextQueued());
   }
 
   /**
@@ -43,9 +75,9 @@ export class SimProcess {
    * order as on a connection.
    */
   #runNextQueued(): void {
-    if (this.#isPaused) return;
-    this.#queuedTasks.shift()?.();
-    if (this.#queuedTasks.length > 0) this.#world.schedule(0, () => this.#runNextQueued());
+    if (!this.#isPaused && this.#remainingBusyMs === 0) this.#queuedTasks.shift()?.();
+    this.#isDraining = false;
+    this.#scheduleNextQueued();
   }
 
   kill(): void {

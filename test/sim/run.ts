@@ -16,6 +16,7 @@ import type { Fleet, Nemesis, StepCheck } from './interfaces.js';
 import { OverloadScenario } from './overload.js';
 import { Population } from './population.js';
 import type { SimMember } from './sim-member.js';
+import { StormSimulation } from './storm/simulation.js';
 import { drawCheckSwarm, drawSwarm, type Swarm } from './swarm.js';
 import { Trace, traceHistory } from './trace.js';
 import { World } from './world.js';
@@ -30,8 +31,11 @@ export interface RunResult {
   readonly counts: ReadonlyMap<string, number>;
 }
 
-/** Selects other clients than the default ones. `checks`: managed instances with health checks. */
-export type Scenario = 'checks';
+/**
+ * Selects other clients than the default ones. `checks`: managed instances with health checks.
+ * `storm`: a large fleet on members with limited CPU, with phases of its own.
+ */
+export type Scenario = 'checks' | 'storm';
 
 export interface RunOptions {
   readonly seed: number;
@@ -78,7 +82,24 @@ export function formatReplayCommand(seed: number, scenario?: Scenario): string {
 }
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
-  return new Simulation(options).run();
+  const isStorm = options.scenario === 'storm';
+  return summarize(
+    await (isStorm ? new StormSimulation(options.seed) : new Simulation(options)).run(),
+  );
+}
+
+function summarize({ world, activeMembers, problems, recorder }: Cluster): RunResult {
+  const { traceHash, events, counts } = world;
+  const revisions = activeMembers.map(({ member }) => member?.core.tree.revision ?? 0);
+  return {
+    problems,
+    traceHash,
+    events,
+    revision: Math.max(...revisions),
+    operations: recorder.operations,
+    virtualMs: world.nowMs(),
+    counts,
+  };
 }
 
 class Simulation {
@@ -129,7 +150,7 @@ class Simulation {
     );
   }
 
-  async run(): Promise<RunResult> {
+  async run(): Promise<Cluster> {
     for (const member of this.#cluster.members) member.start();
     await this.#bootstrap();
     await this.#runFaultPhase();
@@ -146,7 +167,7 @@ class Simulation {
     // Let in-flight messages reach the members.
     for (let i = 0; i < 40 && !this.#cluster.isConverged; i++) await this.#advance(20);
     this.#runFinalChecks(healedAtMs);
-    return this.#result();
+    return this.#cluster;
   }
 
   /**
@@ -267,21 +288,5 @@ class Simulation {
     });
     const connection = leader.connect({ deliver: () => {}, unsentBytes: () => 0 });
     connection.use((attachment) => attachment.submit(requests));
-  }
-
-  #result(): RunResult {
-    const { traceHash, events, counts } = this.#world;
-    const revisions = this.#cluster.activeMembers.map(
-      ({ member }) => member?.core.tree.revision ?? 0,
-    );
-    return {
-      problems: this.#cluster.problems,
-      traceHash,
-      events,
-      revision: Math.max(...revisions),
-      operations: this.#cluster.recorder.operations,
-      virtualMs: this.#world.nowMs(),
-      counts,
-    };
   }
 }

@@ -25,6 +25,7 @@ import {
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { Transport } from '../../src/transport/transport.js';
 import { createProcessTime, SimClock } from './clock.js';
+import { Cpu } from './cpu.js';
 import { createPausableTransport } from './pausable-transport.js';
 import { SimProcess } from './process.js';
 import type { StorageSizes } from './swarm.js';
@@ -88,6 +89,7 @@ export class SimMember {
   readonly clusterId: ClusterId;
   readonly #options: SimMemberOptions;
   readonly clock: SimClock;
+  readonly cpu = new Cpu();
   readonly #disk: MemoryDisk;
   readonly #states: MemoryStateDatabases;
   #process: SimProcess;
@@ -237,11 +239,16 @@ export class SimMember {
   start(): void {
     if (this.#isStarted || this.isOut) return;
     this.#isStarted = true;
-    const process = new SimProcess(this.#options.world);
+    const process = new SimProcess(this.#options.world, this.cpu);
     this.#process = process;
     this.#start(process).catch((error) => {
       if (process === this.#process) this.fail(error);
     });
+  }
+
+  /** Begins a graceful shutdown: the member rejects new requests and transfers its leadership. */
+  leave(timeoutMs: number): void {
+    this.#process.run(() => void this.member?.leave(timeoutMs));
   }
 
   /** Kills the process. With `power`, the machine also loses its unsynced data. */

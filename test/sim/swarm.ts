@@ -103,6 +103,22 @@ export function drawCheckSwarm(world: World): Swarm {
   return { ...drawSwarm(world), clients, isReplaced: false, hasOverloadPhase: false };
 }
 
+/**
+ * Draws the parameters of the `storm` scenario. It has the production settings, a reliable network
+ * and fast disks, so that only the load can explain a lost session.
+ */
+export function drawStormSwarm(world: World): Swarm {
+  return {
+    ...drawSwarm(world),
+    members: world.stream('members').pick([3, 3, 5]),
+    tuning: DEFAULT_TUNING,
+    raftLimits: RAFT_LIMITS_DEFAULT,
+    diskDelayMsMax: 1,
+    network: { minDelayMs: 0.1, meanMs: 1, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+    linksDiffer: false,
+  };
+}
+
 /** Each of these scenarios is enabled for one in this many seeds. */
 const REPLACED_ONE_IN = 10;
 const MEMBER_CHANGES_ONE_IN = 4;

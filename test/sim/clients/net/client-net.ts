@@ -37,8 +37,9 @@ export interface Caller {
   readonly peer: string;
 }
 
+export const PRODUCTION_KEEPALIVE: Keepalive = { everyMs: 10_000, timeoutMs: 5_000 };
 const KEEPALIVES: readonly Keepalive[] = [
-  { everyMs: 10_000, timeoutMs: 5_000 },
+  PRODUCTION_KEEPALIVE,
   { everyMs: 2_000, timeoutMs: 1_000 },
   { everyMs: 600, timeoutMs: 300 },
 ];
@@ -46,7 +47,8 @@ const KEEPALIVES: readonly Keepalive[] = [
 export class ClientNet {
   readonly cluster: SimCluster;
   readonly #random: SeededRandom;
-  readonly #keepalive: Keepalive;
+  /** The keepalive settings of members that start from now on. */
+  keepalive: Keepalive;
   readonly #hosts = new Map<string, Host>();
   /** Network paths, keyed by client name and endpoint. */
   readonly #paths = new Map<string, Path>();
@@ -59,7 +61,7 @@ export class ClientNet {
   constructor(cluster: SimCluster) {
     this.cluster = cluster;
     this.#random = cluster.world.stream('client net');
-    this.#keepalive = this.#random.pick(KEEPALIVES);
+    this.keepalive = this.#random.pick(KEEPALIVES);
     const addAllHosts = () => {
       for (const member of cluster.members) this.#addHost(member);
     };
@@ -137,6 +139,7 @@ export class ClientNet {
       (host && getListener(host)) ??
       (host?.isPoweredOff === true ? ('dark' as const) : ('refused' as const));
     const link = new Link({ world, process, peer, listener, end, ...this.#path(caller, endpoint) });
+    world.count('connection attempts');
     this.#links.push(link as Link<MemberSide>);
     return link;
   }
@@ -163,7 +166,7 @@ export class ClientNet {
   }
 
   #open(host: Host, boot: Boot): void {
-    const [world, random, keepalive] = [this.cluster.world, this.#random, this.#keepalive];
+    const [world, random, keepalive] = [this.cluster.world, this.#random, this.keepalive];
     const { member: service, process } = boot;
     host.isPoweredOff = false;
     host.boot = boot;

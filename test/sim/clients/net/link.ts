@@ -3,6 +3,7 @@
  * directions and models how connections end. If a process dies, the peer sees the connection close.
  * If a machine loses power, the peer finds out only by keepalive, or never.
  */
+import { COSTS } from '../../cpu.js';
 import type { SimProcess } from '../../process.js';
 import type { World } from '../../world.js';
 import type { MemberListener, MemberSide } from './listener.js';
@@ -47,8 +48,11 @@ export class Link<E extends MemberSide> {
   readonly #down: Pipe;
   #listener: MemberListener<E> | undefined;
   #member: E | undefined;
+  /** Packets that arrived before the member accepted the connection. Undefined once it has. */
+  #unread: (() => void)[] | undefined = [];
   #isClientClosed = false;
   #isMemberClosed = false;
+  #wasSynDropped = false;
 
   constructor(options: LinkOptions<E>) {
     const { world, out, back, process } = options;
@@ -102,6 +106,7 @@ export class Link<E extends MemberSide> {
 
   toClient(bytes: number, task: () => void, onSent?: () => void): void {
     if (this.#isMemberClosed) return;
+    this.#listener?.process.charge(COSTS.message);
     const arrive = () => {
       if (!this.#isClientClosed) task();
     };
@@ -166,12 +171,22 @@ export class Link<E extends MemberSide> {
     const memberListener = this.#listener ?? this.#connect();
     if (memberListener === undefined) return;
     if (memberListener.isDead) return this.#refuseConnection();
-    memberListener.process.run(task);
+    memberListener.process.run(() => {
+      if (this.#unread !== undefined) return void this.#unread.push(task);
+      memberListener.process.charge(COSTS.message);
+      task();
+    });
   }
 
   #connect(): MemberListener<E> | undefined {
+    // A client that gives up before TCP has connected sends nothing more.
+    if (this.#wasSynDropped && this.#isClientClosed) return undefined;
     const memberListener = this.#options.listener();
-    if (memberListener === 'dark') {
+    if (
+      memberListener === 'dark' ||
+      (memberListener !== 'refused' && memberListener.isBacklogFull)
+    ) {
+      this.#wasSynDropped = true;
       // Retry until the host responds, as TCP does.
       this.#options.world.schedule(SYN_RETRY_MS, () => {
         if (!this.#isClientClosed) this.#up.send(SMALL_BYTES, () => undefined);
@@ -183,13 +198,16 @@ export class Link<E extends MemberSide> {
       return undefined;
     }
     this.#listener = memberListener;
-    memberListener.process.run(() => this.#accept(memberListener));
+    memberListener.accept(this, (member) => this.#onAccepted(member));
     return memberListener;
   }
 
-  #accept(memberListener: MemberListener<E>): void {
-    this.#member = memberListener.accept(this);
+  #onAccepted(member: E): void {
+    const unread = this.#unread!;
+    this.#unread = undefined;
+    this.#member = member;
     this.toClient(0, () => this.#options.end.connected());
+    for (const task of unread) task();
   }
 
   /** Refuses a packet that no listener accepts. A powered-off host sends no reset. */

@@ -5,9 +5,11 @@
  */
 
 import type { Logger } from '../../../../src/lib/environment.js';
+import { LISTEN_BACKLOG } from '../../../../src/model/limits.js';
 import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
 import type { Service } from '../../../../src/server/member-api.js';
 import { createProcessTime } from '../../clock.js';
+import { CLIENT_SCALE, COSTS } from '../../cpu.js';
 import type { SimProcess } from '../../process.js';
 import type { SeededRandom, World } from '../../world.js';
 import type { Link, LinkEnd } from './link.js';
@@ -48,10 +50,15 @@ export const THROWING_LOGGER: Logger = {
   },
 };
 
+/** The listen backlog, in simulated clients. */
+const BACKLOG_MAX = Math.round(LISTEN_BACKLOG / CLIENT_SCALE);
+
 export abstract class MemberListener<E extends MemberSide> {
   readonly process: SimProcess;
   readonly environment: ProtocolEnvironment;
   readonly #links = new Set<Link<E>>();
+  /** Callbacks that accept the waiting connections, oldest first. */
+  readonly #backlog: (() => void)[] = [];
   isDead = false;
 
   constructor({ world, random, process }: ListenerOptions) {
@@ -61,9 +68,30 @@ export abstract class MemberListener<E extends MemberSide> {
     this.environment = { ...createProcessTime(process, clock), entropy };
   }
 
-  accept(link: Link<E>): E {
+  /** True if the kernel drops new connection attempts. */
+  get isBacklogFull(): boolean {
+    return this.#backlog.length >= BACKLOG_MAX;
+  }
+
+  /** Accepts a connection after those that already wait, even if its client gives up meanwhile. */
+  accept(link: Link<E>, onAccepted: (member: E) => void): void {
     this.#links.add(link);
-    return this.open(link);
+    const open = () => onAccepted(this.open(link));
+    if (this.process.cpu.unitMs === 0) this.process.run(open);
+    else if (this.#backlog.push(open) === 1) this.#acceptNext(CLIENT_SCALE);
+  }
+
+  /**
+   * Node.js accepts one connection per event-loop iteration, so a simulated connection takes one
+   * iteration for each real one that it represents.
+   */
+  #acceptNext(iterations: number): void {
+    this.process.run(() => {
+      this.process.charge(COSTS.accept / CLIENT_SCALE);
+      if (iterations > 1) return this.#acceptNext(iterations - 1);
+      this.#backlog.shift()!();
+      if (this.#backlog.length > 0) this.#acceptNext(CLIENT_SCALE);
+    });
   }
 
   forget(link: Link<E>): void {

@@ -7,6 +7,7 @@ import type { Metadata } from '@grpc/grpc-js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import { getSendBudget } from '../../../../src/protocols/grpc-common/send-budget.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
+import { COSTS } from '../../cpu.js';
 import type { Link, LinkEnd } from '../net/link.js';
 import type { MemberSide } from '../net/listener.js';
 import type { SimGrpcListener } from './grpc-listener.js';
@@ -40,6 +41,7 @@ export class MemberEnd implements MemberSide {
   }
 
   begin(id: number, { path, timeoutMs, metadata, end }: CallInit): void {
+    this.#listener.process.charge(COSTS.call);
     const { method, handler } = this.#listener.method(path);
     const deadline = this.#listener.environment.wallMs() + timeoutMs;
     const call = new ServerCall({

@@ -177,6 +177,6 @@ export class TtlServer implements SimProgram {
   }
 }
 
-function noStream(): StreamTap {
+export function noStream(): StreamTap {
   throw new Error('a server with a TTL registration never opens a stream');
 }

@@ -7,7 +7,7 @@ import type { SeededRandom } from '../../world.js';
 
 export const DIRECTORIES = ['/sdk/a', '/sdk/b'];
 const NAMES = ['x', 'y', 'z'];
-const ACL = [{ scheme: 'world', id: 'anyone', perms: 31 }];
+export const ACL = [{ scheme: 'world', id: 'anyone', perms: 31 }];
 const TTL_MS = 1_000;
 /** ZooKeeper create flags to draw from: persistent, ephemeral, and their sequential variants. */
 const FLAGS = [0, 0, 1, 1, 2, 3];
