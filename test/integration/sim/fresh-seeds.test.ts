@@ -9,4 +9,5 @@ const firstSeed = freshSeed();
 
 testSeeds(range(firstSeed, 10), `10 fresh seeds from ${firstSeed}`);
 testSeeds(range(firstSeed, 5), `5 fresh seeds with managed instances from ${firstSeed}`, 'checks');
+testSeeds(range(firstSeed, 3), `3 fresh seeds with reconnect storms from ${firstSeed}`, 'storm');
 testDeterminism(range(firstSeed + 10, 2));

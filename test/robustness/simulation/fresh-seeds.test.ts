@@ -7,9 +7,17 @@ import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
 const SEED_COUNT = 200;
+const STORM_SEED_COUNT = 60;
 
 test(`simulated cluster runs with ${SEED_COUNT} new random seeds violate no consistency guarantee`, {
   timeout: 30 * MINUTE_MS,
 }, async () => {
   await runTool('test/tools/simulate.mjs', '--first', freshSeed() + 100, '--seeds', SEED_COUNT);
+});
+
+test(`simulated clusters recover from the reconnect storms of ${STORM_SEED_COUNT} new random seeds`, {
+  timeout: 30 * MINUTE_MS,
+}, async () => {
+  const seeds = ['--first', freshSeed() + 100, '--seeds', STORM_SEED_COUNT];
+  await runTool('test/tools/simulate.mjs', '--scenario', 'storm', ...seeds);
 });
