@@ -20,7 +20,9 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --sessions N        number of sessions for zk-idle (9000)
-  --clients N         clients with one instance each in fleet (2000)
+  --clients N         clients with one instance each in fleet and storm (2000)
+  --millicores N      CPU limit of each member in storm (200)
+  --discover N        services that each client discovers in storm (none)
   --per-client N      instances of each of 100 clients in fleet (1000)
   --settle-seconds N  pause before each measurement in fleet (8)
   --replaced N        instances that deploy replaces (1000)
@@ -48,6 +50,8 @@ const SETTING_FLAGS = {
   nodes: parseNumberList,
   sessions: parsePositiveNumber,
   clients: parsePositiveNumber,
+  millicores: parsePositiveNumber,
+  discover: parsePositiveNumber,
   'per-client': parsePositiveNumber,
   'settle-seconds': parsePositiveNumber,
   replaced: parsePositiveNumber,

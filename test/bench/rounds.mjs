@@ -13,8 +13,13 @@ import { metered } from './usage.mjs';
 /** Returns one sample per case, system and round: `{ workload, case, system, values, … }`. */
 export async function runRounds(options, { progress, print }) {
   const samples = [];
+  const workloads = options.workloads.filter(({ name, describeMissing }) => {
+    const reason = describeMissing?.();
+    if (reason !== undefined) progress(`${name}: skipped: ${reason}`);
+    return reason === undefined;
+  });
   for (let round = 0; round < options.rounds; round++) {
-    for (const workload of options.workloads) {
+    for (const workload of workloads) {
       for (const name of selectSystems(workload, options, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
         const allCases = selectCases({ name, workload, options });
@@ -52,7 +57,8 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   try {
     const { dir, apart, baseline } = options;
     const { listeners } = workload;
-    system = await startSystem(name, { dir, profile, apart, baseline, listeners });
+    const [{ isSecured }] = cases;
+    system = await startSystem(name, { dir, profile, apart, baseline, listeners, isSecured });
     await workload.prepare?.(system, options.settings);
     for (const [i, benchCase] of cases.entries()) {
       samples.push(

@@ -25,6 +25,8 @@ const FULL = {
   deploySeconds: 60,
   instances: [1000, 10_000, 100_000, 1_000_000],
   registered: 15_000,
+  millicores: 200,
+  hangSeconds: 15,
 };
 
 /** Settings for `--quick`. They only show that everything runs; the results are meaningless. */
@@ -49,6 +51,8 @@ const QUICK = {
   deploySeconds: 1,
   instances: [1000],
   registered: 30,
+  millicores: 1000,
+  hangSeconds: 1,
 };
 
 export function settingsFor({ quick, ...overrides }) {

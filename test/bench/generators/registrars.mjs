@@ -2,6 +2,7 @@
  * Load generator of clients that register instances and then stay connected. Each has its own
  * connection and a session (etcd: a lease) of 10 s, with its library's default heartbeats.
  */
+import { Socket } from 'node:net';
 import { ownCpu, serveSteps } from './generator.mjs';
 
 /** Number of clients that connect and register at the same time. */
@@ -16,19 +17,37 @@ const OPENERS = { sdk: openSdk, etcd3: openEtcd3, light: openLight };
 
 const lightClients = [];
 let lostCount = 0;
+let connectionCount = 0;
 
-async function openSdk({ sdk, endpoints }) {
+// Count at the socket, which is the same for every library and excludes other processes.
+const connectSocket = Socket.prototype.connect;
+Socket.prototype.connect = function (...args) {
+  this.once('connect', () => connectionCount++);
+  return connectSocket.apply(this, args);
+};
+
+async function openSdk({ sdk, endpoints, discover = 0, credentials }, number) {
   const { connect } = await import(sdk);
-  const client = connect(endpoints, { timeoutMs: TIMEOUT_MS });
+  const client = connect(endpoints, {
+    timeoutMs: TIMEOUT_MS,
+    ...credentials?.[number % credentials.length],
+  });
+  for (let i = 0; i < discover; i++) await client.discover(`upstream-${i}`).ready({ min: 0 });
   return ({ service, id, address, port, tags }) =>
     client.register(service, { address, port }, { id, tags });
 }
 
-async function openEtcd3({ endpoints }, number) {
+async function openEtcd3({ endpoints, discover = 0 }, number) {
   const { Etcd3 } = await import('etcd3');
   // Without this option, all clients in a process share one connection.
   const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
-  const client = new Etcd3({ hosts: endpoints[number % endpoints.length], grpcOptions });
+  // gRPC uses the first address of this list that works.
+  const addresses = endpoints.map((_, i) => endpoints[(number + i) % endpoints.length]);
+  const client = new Etcd3({ hosts: `ipv4:${addresses.join()}`, grpcOptions });
+  for (let i = 0; i < discover; i++) {
+    const watcher = await client.watch().prefix(`/services/upstream-${i}/`).create();
+    watcher.on('error', () => {});
+  }
   const lease = client.lease(LEASE_SECONDS).on('lost', () => lostCount++);
   await lease.grant();
   return (instance) =>
@@ -77,8 +96,8 @@ async function forEachConcurrently(items, concurrency, visit) {
 }
 
 /**
- * Counts the lost sessions and leases, the light clients that are not attached and registered, and
- * the instances that were no longer listed when they registered again.
+ * Counts the lost sessions and leases, the light clients that are not attached and registered, the
+ * instances that were no longer listed when they registered again, and the connections made.
  */
 function count() {
   const sum = (select) => lightClients.reduce((total, { client }) => total + select(client), 0);
@@ -86,6 +105,7 @@ function count() {
     lost: lostCount + sum((client) => client.lostCount),
     detached: sum((client) => (client.isSettled ? 0 : 1)),
     removed: sum((client) => client.removedCount),
+    connections: connectionCount,
   };
 }
 

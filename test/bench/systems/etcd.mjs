@@ -29,10 +29,10 @@ const WATCH = '/etcdserverpb.Watch/Watch';
 /** The subset of etcd's public API messages that the benchmarks use. */
 const { root } = protobuf.parse(`syntax = "proto3";
   message PutRequest { bytes key = 1; bytes value = 2; }
-  message RangeRequest { bytes key = 1; }
+  message RangeRequest { bytes key = 1; bytes range_end = 2; }
   message DeleteRangeRequest { bytes key = 1; }
   message RangeResponse { repeated KeyValue kvs = 2; }
-  message KeyValue { bytes key = 1; int64 version = 4; }
+  message KeyValue { bytes key = 1; int64 create_revision = 2; int64 version = 4; }
   message StatusRequest {}
   message StatusResponse { Header header = 1; uint64 leader = 4; }
   message Header { uint64 member_id = 2; }
@@ -133,7 +133,8 @@ class Etcd {
   async leader() {
     return until(async () => {
       const statuses = await Promise.all(this.#members.map(status));
-      return statuses.every(Boolean) && this.#leaderIn(statuses);
+      const isAwaited = ({ child }, i) => child.signalCode === null && statuses[i] === undefined;
+      return !this.#members.some(isAwaited) && this.#leaderIn(statuses);
     }, 'etcd has a leader');
   }
 
@@ -145,6 +146,33 @@ class Etcd {
 
   signal({ name }, signal) {
     this.#find(name).child.kill(signal);
+  }
+
+  /** Starts a member that has exited, and returns its PID. */
+  start({ name }) {
+    const member = this.#find(name);
+    this.#start(member);
+    return member.child.pid;
+  }
+
+  async isReady({ address }) {
+    const response = await fetch(`http://${address}/health`).catch(() => undefined);
+    await response?.text();
+    return response?.ok;
+  }
+
+  async readService(service) {
+    const { channel } = await this.leader();
+    const [key, rangeEnd] = ['/', '0'].map((last) => Buffer.from(`/services/${service}${last}`));
+    const response = await channel.call(
+      RANGE,
+      encode('RangeRequest', { key, rangeEnd }),
+      CHANGE_MS_MAX,
+    );
+    const { kvs } = decode('RangeResponse', response);
+    return {
+      instances: kvs.map((kv) => ({ id: String(kv.key), createRevision: kv.createRevision })),
+    };
   }
 
   async restart({ name }) {

@@ -46,7 +46,7 @@ const DELAY_PROXY_PROGRAM = fileURLToPath(new URL('../generators/links.mjs', imp
 let delayProxies;
 
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
-export function startSystem(name, { dir, profile, marks, apart, baseline, listeners }) {
+export function startSystem(name, { dir, profile, marks, apart, baseline, listeners, isSecured }) {
   if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
   return STARTERS[name]({
@@ -54,6 +54,7 @@ export function startSystem(name, { dir, profile, marks, apart, baseline, listen
     profile,
     marks,
     listeners,
+    isSecured,
     checkout: name === BASELINE ? baseline : undefined,
     reached: createPortMapper(apart),
   });

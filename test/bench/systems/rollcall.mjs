@@ -3,7 +3,9 @@
  * test it provides `members`, `leader`, prepared calls for the unary load generators, a writer, and
  * `stop`.
  */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
+import { get as httpGet } from 'node:http';
+import { get as httpsGet } from 'node:https';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { codec, services } from '../../../dist/rpc/service-definitions.js';
@@ -24,7 +26,8 @@ const START_MS_MAX = 120_000;
 /**
  * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
- * `listeners` names the optional listeners to open, and `checkout` is the build to run.
+ * `listeners` names the optional listeners to open, and `checkout` is the build to run. With
+ * `isSecured`, the members require TLS and enforce access control.
  */
 export async function startRollcall({
   dir,
@@ -33,10 +36,11 @@ export async function startRollcall({
   reached: mapPeerPorts,
   listeners = ['zookeeper'],
   checkout = root,
+  isSecured = false,
 }) {
   const build = await loadBuild(checkout);
   const plans = await planMembers({ dir, listeners }, mapPeerPorts);
-  return startOrCleanUp(new Rollcall({ dir, build, listeners, plans, profile, marks }));
+  return startOrCleanUp(new Rollcall({ dir, build, listeners, plans, profile, marks, isSecured }));
 }
 
 /** Returns the programs, the SDK and the recommended member environment of a built checkout. */
@@ -118,8 +122,12 @@ class Rollcall {
   #marks;
   #members;
   #client;
+  #isSecured;
+  /** The administrator's client options, if the cluster is secured. */
+  #credentials = {};
 
-  constructor({ dir, build, listeners, plans, profile, marks }) {
+  constructor({ dir, build, listeners, plans, profile, marks, isSecured }) {
+    this.#isSecured = isSecured;
     this.#build = build;
     this.#listeners = listeners;
     this.#dir = dir;
@@ -147,13 +155,54 @@ class Rollcall {
 
   /** Client for setup and status queries. It is never used for measurements. */
   get client() {
-    this.#client ??= this.#build.connect(this.endpoints);
+    this.#client ??= this.#build.connect(this.endpoints, this.#credentials);
     return this.#client;
   }
 
   async startAll() {
+    const needsSecuring = this.#isSecured && this.#credentials.tls === undefined;
+    if (needsSecuring) await this.#createCertificates();
     for (const member of this.#members) this.#start(member);
     await Promise.all(this.#members.map((member) => this.#untilReady(member)));
+    if (needsSecuring) await this.#enforceAccessControl();
+  }
+
+  async #createCertificates() {
+    const dir = join(this.#dir, 'certs');
+    await this.run('cert', 'init', '--dir', dir);
+    for (const { name, args } of this.#members) {
+      await this.run('cert', 'member', name, '--dir', dir);
+      args.push('--tls-dir', dir);
+    }
+    this.#credentials = { tls: { ca: readFileSync(join(dir, 'ca.crt'), 'utf8') } };
+  }
+
+  async #enforceAccessControl() {
+    const anonymous = this.#build.connect(this.endpoints, this.#credentials);
+    const token = await anonymous.admin.access.createToken('root', { roles: ['admin'] });
+    await anonymous.close();
+    this.#credentials = { ...this.#credentials, token };
+    const { access } = this.client.admin;
+    // The ZooKeeper protocol has no tokens, so its clients get one service without them.
+    await access.setRoles('anonymous', ['service:zookeeper']);
+    await access.setMode('enforce');
+  }
+
+  /** Returns client options with a new token for each name, or undefined if none are needed. */
+  async createCredentials(names) {
+    if (!this.#isSecured) return undefined;
+    const create = (name) => this.client.admin.access.createToken(name, { roles: ['service'] });
+    const tokens = await Promise.all(names.map(create));
+    return tokens.map((token) => ({ ...this.#credentials, token }));
+  }
+
+  /** Returns a service's instances, and how many have ever been created in it. */
+  async readService(service) {
+    const options = { timeoutMs: 60_000 };
+    const { instances } = await this.client.instances(service, options);
+    if (instances.length === 0) return { instances, createCount: 0 };
+    const { stat } = await this.client.get(`/services/${service}`, options);
+    return { instances, createCount: stat.createCount };
   }
 
   async leader() {
@@ -166,6 +215,22 @@ class Rollcall {
 
   signal({ name }, signal) {
     this.#find(name).child.kill(signal);
+  }
+
+  /** Starts a member that has exited, and returns its PID. */
+  start({ name }) {
+    const member = this.#find(name);
+    this.#start(member);
+    return member.child.pid;
+  }
+
+  isReady({ http }) {
+    const { tls } = this.#credentials;
+    const [get, scheme] = tls === undefined ? [httpGet, 'http'] : [httpsGet, 'https'];
+    return new Promise((resolve) => {
+      const onResponse = (response) => resolve(response.resume().statusCode === 200);
+      get(`${scheme}://${http}/readyz`, { ...tls }, onResponse).on('error', () => resolve(false));
+    });
   }
 
   /** Restarts a member, and returns the milliseconds from its start until it is ready. */
@@ -349,9 +414,7 @@ class Rollcall {
         if (child.exitCode !== null || child.signalCode !== null) {
           throw new Error(`${name} exited: ${child.errorText}`);
         }
-        const response = await fetch(`http://${http}/readyz`).catch(() => undefined);
-        await response?.text();
-        return response?.ok;
+        return this.isReady({ http });
       },
       `${name} serves`,
       START_MS_MAX,

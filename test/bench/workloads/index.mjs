@@ -2,6 +2,7 @@
  * All workloads, in the order they run. Each names the systems that it can measure. Each of its
  * cases reports one metric, its spread, and the resource usage of each process. `listeners`
  * names the optional listeners that Rollcall's members open for it (default: ZooKeeper's).
+ * A workload is skipped if its `describeMissing` returns a reason.
  */
 import { backup } from './backup.mjs';
 import { catalog } from './catalog.mjs';
@@ -22,6 +23,7 @@ import { removal } from './removal.mjs';
 import { replace } from './replace.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkSet } from './sdk-set.mjs';
+import { storm } from './storm.mjs';
 import { unaryFloor, unaryGet, unarySet } from './unary.mjs';
 import { xdsFanout } from './xds-fanout.mjs';
 import { zkElsewhere } from './zk-elsewhere.mjs';
@@ -47,6 +49,7 @@ export const WORKLOADS = [
   deploy,
   million,
   memberCrash,
+  storm,
   removal,
   consulList,
   cliStart,

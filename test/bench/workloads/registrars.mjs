@@ -20,7 +20,7 @@ export async function withRegistrars({ system, settings, clients, isLight = fals
     Promise.all(generators.map((generator, i) => generator.request(request(i))));
   const library = system.name === 'etcd' ? 'etcd3' : 'sdk';
   const firstClient = (i) => Math.floor((clients * i) / processes);
-  const register = async ({ perClient, concurrency }) => {
+  const register = async (options) => {
     const responses = await broadcast((i) => ({
       step: 'open',
       kind: isLight ? 'light' : library,
@@ -29,15 +29,19 @@ export async function withRegistrars({ system, settings, clients, isLight = fals
       first: firstClient(i),
       end: firstClient(i + 1),
       services: settings.services,
-      perClient,
-      concurrency,
+      ...options,
     }));
     return { generatorCpu: Math.max(...responses.map(({ generatorCpu }) => generatorCpu)) };
   };
   const count = async () => {
     const counts = await broadcast(() => ({ step: 'count' }));
     const sum = (name) => counts.reduce((total, response) => total + response[name], 0);
-    return { lost: sum('lost'), detached: sum('detached'), removed: sum('removed') };
+    return {
+      lost: sum('lost'),
+      detached: sum('detached'),
+      removed: sum('removed'),
+      connections: sum('connections'),
+    };
   };
   const rebalance = () => broadcast(() => ({ step: 'rebalance' }));
   try {
