@@ -2,50 +2,47 @@
  * A light client that sends the members what a registered SDK client sends, at a fraction of the
  * SDK's CPU time and memory. It has one connection and one session, and watches the node of each of
  * its instances. If its member fails, it attaches to another at once, resumes its watches and
- * resends its unanswered requests. If it loses its session, it registers again in a new one.
+ * resends its unanswered requests. It registers again only if the cluster ends its session.
  */
 import { randomBytes } from 'node:crypto';
-import { PROBE_REQUEST } from '../../../dist/client/core/operation.js';
 import { instancePath } from '../../../dist/codec/instance.js';
 import { InstanceState } from '../../../dist/gen/index.js';
 import {
   SESSION_GRACE_MS_DEFAULT,
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../../dist/model/limits.js';
-import { codec, services } from '../../../dist/rpc/service-definitions.js';
-import { GrpcStream } from './grpc-stream.mjs';
-import { dialMembers, pickOtherMember, RECONNECT_WINDOW_MS } from './member-dial.mjs';
+import { codec } from '../../../dist/rpc/service-definitions.js';
+import { addJitter, MemberDialer } from './member-dial.mjs';
 
 const TOUCH_INTERVAL_MS = SESSION_TIMEOUT_MS_DEFAULT / 3;
-/** The interval at which an unacknowledged heartbeat is repeated. */
-const TOUCH_RETRY_MS = 3_000;
-/** The client probes a member that leaves a heartbeat unacknowledged for one such interval. */
-const CHECK_INTERVAL_MS = 500;
-/** It probes at most this often. */
-const PROBE_INTERVAL_MS = 1_000;
-/** The client leaves a member that sends nothing for this long while a response is pending. */
-const SILENCE_MS_MAX = 2_000;
-/** Like the SDK, it waits longer if it has just left another member for the same reason. */
-const REPEATED_SILENCE_MS_MAX = 4_000;
+/** The client looks for another member if a frame is this late. */
+const SILENCE_MS = 1_100;
+/** The same while a registration is pending. */
+const CALL_SILENCE_MS = 450;
+/** A frame that ends with `progress` or `stale` promises the next within this time. */
+const QUIET_MS = 3_000;
+/** The minimum delay before a rejected request is repeated. */
+const RETRY_MS = 100;
 const REQUEST_TIMEOUT_MS = 60_000;
-const STANDBY_JITTER_MS = 10_000;
 const OPERATIONS_PER_FRAME = 500;
 
 const [REQUEST, RESPONSE] = [codec('StreamRequest'), codec('StreamResponse')];
 
 export class SessionClient {
   isAttached = false;
-  /** Number of sessions that the cluster ended, or that had no acknowledgement in their timeout. */
+  /** Number of sessions that the cluster ended. */
   lostCount = 0;
   /** Number of times that an instance was no longer listed when it was registered again. */
   removedCount = 0;
   /** The index of the endpoint in use. */
   member;
-  #endpoints;
+  #dialer;
   #secret = randomBytes(16);
   #session;
   #stream;
+  /** The timer of the next heartbeat or handshake. */
   #timer;
+  #silenceTimer;
   #lastId = 0;
   #lastSeq = 0;
   #revision = 0;
@@ -57,17 +54,30 @@ export class SessionClient {
   #queue = [];
   #handshake;
   #attachListeners = [];
-  /** Send times of the unacknowledged heartbeats, by number. */
-  #touches = new Map();
-  #confirmedAtMs;
-  #touchedAtMs = 0;
-  #frameAtMs = 0;
-  #isProbing = false;
-  #silenceMs = 0;
-  #silenceLimitMs = SILENCE_MS_MAX;
+  /** The unacknowledged heartbeat. */
+  #touch;
+  /** The time at which the next frame is due, while a response is pending. */
+  #dueAtMs;
+  /** The longest recent delay of a frame. It halves with each frame. */
+  #delayMs = 0;
 
   constructor(endpoints, member) {
-    this.#endpoints = endpoints;
+    this.#dialer = new MemberDialer(endpoints, {
+      onConnect: (stream, acceptingMember) => {
+        this.#stream = stream;
+        this.member = acceptingMember;
+        this.#sendHandshake();
+      },
+      onMessage: (bytes) => this.#onFrame(RESPONSE.decode(bytes)),
+      onDisconnect: () => {
+        this.#stream = undefined;
+        this.#detach();
+      },
+      onLeave: (stream) => {
+        stream.send(REQUEST.encode({ leaving: true }));
+        this.#attachListeners.push(() => stream.close());
+      },
+    });
     this.member = member;
   }
 
@@ -75,7 +85,7 @@ export class SessionClient {
   connect(member = this.member) {
     return new Promise((resolve) => {
       this.#attachListeners.push(resolve);
-      this.#dial(member);
+      this.#dialer.connect(member);
     });
   }
 
@@ -102,24 +112,14 @@ export class SessionClient {
     if (this.isAttached) this.#enqueue(operation);
   }
 
-  #dial(member) {
-    const previous = this.#stream;
-    // Closing a working connection before the attach would start the grace period.
-    if (previous !== undefined) this.#attachListeners.push(() => previous.close());
-    this.#stream = undefined;
+  #detach() {
     this.isAttached = false;
+    this.#handshake = undefined;
+    this.#touch = undefined;
+    this.#dueAtMs = undefined;
+    this.#queue = [];
     clearTimeout(this.#timer);
-    dialMembers(this.#endpoints, member, {
-      onReady: (stream, acceptingMember) => {
-        this.#stream = stream;
-        this.member = acceptingMember;
-        if (this.#hasExpired()) this.#replaceSession();
-        this.#sendHandshake();
-      },
-      onMessage: (stream, bytes) =>
-        stream === this.#stream && this.#onFrame(RESPONSE.decode(bytes)),
-      onClose: (stream) => stream === this.#stream && this.#failOver(),
-    });
+    clearTimeout(this.#silenceTimer);
   }
 
   #sendHandshake() {
@@ -128,28 +128,17 @@ export class SessionClient {
     const body =
       session === undefined ? { open: { secret, ...timing } } : { attach: { session, secret } };
     this.#handshake = { id, sentAtMs: performance.now() };
-    this.isAttached = false;
-    this.#silenceMs = 0;
-    this.#isProbing = false;
-    this.#touches.clear();
-    this.#queue = [];
+    for (const [watchId, path] of this.#watches)
+      this.#enqueue({ id: watchId, watch: { path, afterRevision: this.#revision } });
     this.#enqueue({ id, ...body });
-    this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
-  #failOver() {
-    const standbyDelayMs = RECONNECT_WINDOW_MS + Math.random() * STANDBY_JITTER_MS;
-    if (this.isAttached) setTimeout(() => this.#dialStandby(), standbyDelayMs);
-    this.#stream.close();
-    this.#stream = undefined;
-    this.#dial(pickOtherMember(this.#endpoints, this.member));
-  }
-
-  /** Makes the connection and the Status call with which the SDK opens a standby after a failover. */
-  #dialStandby() {
-    const address = this.#endpoints[pickOtherMember(this.#endpoints, this.member)];
-    const listener = { onMessage: () => {}, onClose: () => {} };
-    new GrpcStream(address, services.Cluster.Status.path, listener).sendLast(Buffer.alloc(0));
+  /** Repeats the handshake and the unanswered requests in a new call to the same member. */
+  #restartCall(delayMs) {
+    this.#detach();
+    this.#stream.send(REQUEST.encode({ leaving: true }));
+    this.#stream.restart();
+    this.#timer = setTimeout(() => this.#sendHandshake(), addJitter(Math.max(delayMs, RETRY_MS)));
   }
 
   /** Gives up the session. The next handshake opens another, which takes over the instances. */
@@ -170,13 +159,7 @@ export class SessionClient {
 
   #onSessionLost() {
     this.#replaceSession();
-    this.#stream.restart();
-    this.#sendHandshake();
-  }
-
-  #hasExpired() {
-    const ageMs = performance.now() - this.#confirmedAtMs;
-    return this.#session !== undefined && ageMs > SESSION_TIMEOUT_MS_DEFAULT;
+    this.#restartCall(0);
   }
 
   #enqueue(operation) {
@@ -191,71 +174,58 @@ export class SessionClient {
     const oldestSeq = this.#writes.values().next().value?.operation.seq ?? this.#lastSeq + 1;
     const ackedSeq = this.isAttached ? oldestSeq : 0;
     this.#stream?.send(REQUEST.encode({ operations, ackedSeq, touch, bookmarkOnTouch: true }));
+    if (this.#dueAtMs === undefined) this.#expectFrame(0);
   }
 
-  #scheduleCheck(delayMs) {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#check(), delayMs);
-  }
-
-  /**
-   * Sends a heartbeat, or leaves a silent member. Silence is counted in timer intervals, so that a
-   * pause of this process is not blamed on the member.
-   */
-  #check() {
-    if (this.#hasExpired()) return this.#onSessionLost();
-    if (!this.isAttached || this.#isProbing) this.#silenceMs += CHECK_INTERVAL_MS;
-    if (this.#silenceMs >= this.#silenceLimitMs) {
-      this.#silenceLimitMs = REPEATED_SILENCE_MS_MAX;
-      return this.#failOver();
-    }
-    if (this.isAttached) this.#touchOrProbe(performance.now());
-    this.#scheduleCheck(CHECK_INTERVAL_MS);
-  }
-
-  #touchOrProbe(nowMs) {
-    if (this.#touches.size === 0 || nowMs - this.#touchedAtMs >= TOUCH_RETRY_MS) {
-      this.#touchedAtMs = nowMs;
-      this.#touches.set(++this.#lastId, nowMs);
-      this.#send([], this.#lastId);
-    } else if (!this.#isProbing && nowMs - this.#frameAtMs >= PROBE_INTERVAL_MS) {
-      this.#isProbing = true;
-      this.#enqueue({ id: ++this.#lastId, ...PROBE_REQUEST });
-    }
+  #expectFrame(dueInMs) {
+    const dueAtMs = performance.now() + dueInMs;
+    const isCallWaiting = this.isAttached && this.#writes.size > 0;
+    const silenceMs = Math.max(isCallWaiting ? CALL_SILENCE_MS : SILENCE_MS, 2 * this.#delayMs);
+    const check = () => this.#dueAtMs === dueAtMs && this.#dialer.seekCandidate();
+    this.#dueAtMs = dueAtMs;
+    // Read the sockets first, so that a pause of this process is not blamed on the member.
+    this.#silenceTimer = setTimeout(() => setImmediate(check), dueInMs + silenceMs);
   }
 
   #onFrame({ items }) {
-    this.#silenceMs = 0;
-    this.#isProbing = false;
-    this.#frameAtMs = performance.now();
+    const nowMs = performance.now();
+    this.#delayMs = Math.max(this.#delayMs / 2, nowMs - (this.#dueAtMs ?? nowMs));
+    this.#dueAtMs = undefined;
+    clearTimeout(this.#silenceTimer);
     const handshake = this.#handshake;
     for (const { response, touched, bookmark, ended } of items) {
       if (response !== undefined) this.#onResponse(response);
       else if (touched !== undefined) this.#onTouchAcked(touched);
       else if (bookmark !== undefined) this.#revision = Math.max(this.#revision, bookmark);
       else if (ended !== undefined) this.#onSessionLost();
-      if (this.#stream === undefined || this.#handshake !== handshake) return;
+      if (this.#handshake !== handshake) return;
     }
+    if (this.isSettled && this.#touch === undefined) return;
+    const { progress, stale } = items.at(-1) ?? {};
+    this.#expectFrame(progress || stale ? QUIET_MS : 0);
   }
 
-  #onTouchAcked(touch) {
-    const sentAtMs = this.#touches.get(touch);
-    if (sentAtMs === undefined) return;
-    for (const pending of this.#touches.keys()) if (pending <= touch) this.#touches.delete(pending);
-    this.#confirm(sentAtMs);
+  #onTouchAcked(number) {
+    if (number === this.#touch?.number) this.#scheduleTouch(this.#touch.sentAtMs);
   }
 
-  #confirm(sentAtMs) {
-    this.#confirmedAtMs = sentAtMs;
-    if (this.#touches.size === 0)
-      this.#scheduleCheck(Math.max(0, sentAtMs + TOUCH_INTERVAL_MS - performance.now()));
+  #scheduleTouch(lastSentAtMs) {
+    const touch = () => {
+      this.#touch = { number: ++this.#lastId, sentAtMs: performance.now() };
+      this.#send([], this.#touch.number);
+    };
+    this.#touch = undefined;
+    this.#timer = setTimeout(
+      touch,
+      Math.max(0, lastSentAtMs + TOUCH_INTERVAL_MS - performance.now()),
+    );
   }
 
   #onResponse({ id, error, open, register }) {
     if (id === this.#handshake.id) return this.#onHandshake(error, open);
     const write = this.#writes.get(id);
     if (write === undefined) return;
-    if (error?.retryable) return this.#failOver();
+    if (error?.retryable) return this.#restartCall(error.retryAfterMs);
     this.#writes.delete(id);
     if (error !== undefined) return write.reject(new Error(`${error.code}: ${error.message}`));
     this.#revision = Math.max(this.#revision, register.revision);
@@ -264,14 +234,12 @@ export class SessionClient {
 
   #onHandshake(error, open) {
     if (error?.code === 'SESSION_EXPIRED') return this.#onSessionLost();
-    if (error !== undefined) return this.#failOver();
+    if (error !== undefined) return this.#restartCall(error.retryAfterMs);
     this.#session = open.session;
     this.isAttached = true;
-    this.#silenceLimitMs = SILENCE_MS_MAX;
-    this.#confirm(this.#handshake.sentAtMs);
+    this.#dialer.resetBackoff();
+    this.#scheduleTouch(this.#handshake.sentAtMs);
     for (const { operation } of this.#writes.values()) this.#enqueue(operation);
-    for (const [id, path] of this.#watches)
-      this.#enqueue({ id, watch: { path, afterRevision: this.#revision } });
     for (const listener of this.#attachListeners.splice(0)) listener();
   }
 }

@@ -10,7 +10,9 @@ import { lostNotes } from './idle.mjs';
 import { countInstances, withRegistrars } from './registrars.mjs';
 
 /** A session that has not attached by then has expired, even if the leader postponed that. */
-const OBSERVE_MS = 2 * SESSION_TIMEOUT_MS_DEFAULT + 2_000;
+const OBSERVE_MS_MAX = 60_000;
+/** A kill is over when all clients have been attached for this long. */
+const STABLE_MS = SESSION_TIMEOUT_MS_DEFAULT + 2_000;
 const POLL_MS = 100;
 const SETTLE_MS = 2_000;
 
@@ -64,10 +66,13 @@ async function killOnce({ system, clients, isLeader }) {
   const elapsedMs = () => performance.now() - startMs;
   system.signal(victim, 'SIGKILL');
   await victim.child.ended;
-  do await sleep(POLL_MS);
-  while ((await clients.count()).detached > 0 && elapsedMs() < OBSERVE_MS);
-  const tookMs = elapsedMs();
-  await sleep(Math.max(0, OBSERVE_MS - tookMs));
+  let tookMs;
+  let wasDetached = true;
+  do {
+    await sleep(POLL_MS);
+    if (wasDetached) tookMs = elapsedMs();
+    wasDetached = (await clients.count()).detached > 0;
+  } while (elapsedMs() < OBSERVE_MS_MAX && (wasDetached || elapsedMs() < tookMs + STABLE_MS));
   const listed = await countInstances(system);
   const after = await clients.count();
   await system.restart(victim);
