@@ -22,7 +22,7 @@ import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js'
 import type { Endpoints } from './core/endpoints.js';
 import type { Entropy } from './core/entropy.js';
 import { createWarningEmitter } from './core/log.js';
-import { type DialCounter, MemberConnections } from './core/member-connections.js';
+import { MemberConnections } from './core/member-connections.js';
 import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
 import { abortedError, clientClosedError, planProbe, waitTimeoutError } from './core/operation.js';
 import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
@@ -66,7 +66,6 @@ export interface ClientDeps {
   readonly time: Time;
   readonly random: Random;
   readonly entropy: Entropy;
-  readonly dials: DialCounter;
   readonly machine: HostNetwork;
 }
 

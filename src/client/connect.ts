@@ -15,7 +15,6 @@ import { Endpoints } from './core/endpoints.js';
 import { systemEntropy } from './core/entropy.js';
 import { createGrpcChannelFactory } from './core/grpc-channel.js';
 import { createWarningEmitter } from './core/log.js';
-import { processDialCounter } from './core/member-connections.js';
 import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
 import { invalidArgumentError, normalizeEndpoint } from './core/validate-arguments.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
@@ -54,7 +53,6 @@ export function connect(
     time: systemTime,
     random,
     entropy: systemEntropy,
-    dials: processDialCounter,
     machine: systemHostNetwork,
   };
   const { cacheDir, namespace } = config;

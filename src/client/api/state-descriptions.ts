@@ -10,10 +10,10 @@ export interface ClientDescription {
   readonly endpoints: readonly {
     readonly endpoint: string;
     /**
-     * How the endpoint is used: `current` (active), `standby` (connected, in reserve), `idle` (not
+     * How the endpoint is used: `current` (active), `idle` (not
      * connected) or `failing` (recently unreachable).
      */
-    readonly use: 'current' | 'standby' | 'idle' | 'failing';
+    readonly use: 'current' | 'idle' | 'failing';
     readonly lastError: string | undefined;
   }[];
   /** The highest revision that this client has seen. */
@@ -101,6 +101,7 @@ export type SessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
 /**
  * State of a registration.
  *
+ * - REGISTERING: not registered yet, or the registration may have expired. The SDK keeps trying.
  * - SUSPENDED: registered, but the cluster has not responded recently.
  * - REPLACED: another registration took over the ID. Final; the SDK does not re-register.
  * - DEREGISTERED: an operator or another client removed the instance. Also final.

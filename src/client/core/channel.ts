@@ -11,6 +11,11 @@ import type { Method, Outgoing } from '../../rpc/message-types.js';
 export interface Channel {
   /** Address of the member, as HOST:PORT. */
   readonly endpoint: string;
+  /**
+   * True once the member's host has completed the TCP handshake. Until `isConnected`, the connection
+   * then waits in the member's accept queue.
+   */
+  readonly isReached: boolean;
   readonly isConnected: boolean;
   /**
    * The member's cluster epoch, from its latest unary response or the first message of a stream. It

@@ -173,11 +173,6 @@ export class EndpointClusterCheck {
   #members: readonly MemberInfo[] = [];
   #hasNoMoreEndpoints = false;
   #isDone = false;
-  /**
-   * True if the responses so far do not prove that all endpoints belong to one cluster, so another
-   * member should be queried immediately.
-   */
-  isInconclusive = false;
   #cancelTimeout: Cancel | undefined;
   #mismatch: ClusterMismatch | undefined;
 
@@ -227,7 +222,6 @@ export class EndpointClusterCheck {
   }
 
   #requestAnotherMember(): void {
-    this.isInconclusive = true;
     if (!this.#isDone) this.#deps.onInconclusive();
   }
 

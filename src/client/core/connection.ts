@@ -29,7 +29,6 @@ import {
   type OperationMessage,
   type OperationPlan,
   operationTimeoutError,
-  planProbe,
   poisonRequestError,
   sessionEndedError,
   unreachableError,
@@ -37,13 +36,9 @@ import {
   withOutcome,
 } from './operation.js';
 import { Outbox } from './outbox.js';
-import {
-  logSessionStateChanges,
-  needsStandby,
-  type SessionConfig,
-  SessionManager,
-} from './session.js';
-import { SessionStream, type SessionStreamDeps, SILENCE_CHECK_MS } from './session-stream.js';
+import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
+import { SessionStream, type SessionStreamDeps } from './session-stream.js';
+import { getQueueWaitMs } from './silence-detector.js';
 import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './timers.js';
 import { isSignal, validateTimeout } from './validate-arguments.js';
 import { WatchSet } from './watch-set.js';
@@ -59,7 +54,6 @@ export interface ConnectionOptions extends SessionStreamDeps {
 }
 
 const CLOSE_TIMEOUT_MS = 1_000;
-const PROBE_TIMEOUT_MS = 2_000;
 /**
  * Number of SEQ_GAP errors (a write's sequence number is ahead of what the cluster expects) after
  * which the client abandons its session.
@@ -109,10 +103,11 @@ export class Connection {
     if (!session.isLazy) logSessionStateChanges(this.sessionManager, log);
     this.#lastUsedAtMs = time.nowMs();
     const onChanged = this.#scheduleFlush;
-    this.#timer = new DeadlineTimer(time, (wasProcessPaused) => this.#onTimer(wasProcessPaused));
+    this.#timer = new DeadlineTimer(time, (wasPaused, lateMs) => this.#onTimer(wasPaused, lateMs));
     this.#stream = new SessionStream(options, {
       onItem: (item) => this.#onItem(item),
-      onFrameDone: () => this.#outbox.hasUnsent && onChanged(),
+      onFrameDone: () =>
+        this.#outbox.hasUnsent ? onChanged() : this.#armTimer(this.#stream.activity.lastFrameAtMs),
       onDrain: onChanged,
       onProtocolError: (error) => this.#onProtocolError(error),
       onAuthFailure: (error) => this.#onAuthFailure(error),
@@ -247,7 +242,6 @@ export class Connection {
     const nowMs = this.#time.nowMs();
     if (this.#isInUse) this.#connect(nowMs);
     if (clientState.isClusterVerified) {
-      if (!this.#isAwaitingResponse) this.#stream.startSilenceTimer(nowMs);
       this.#send(nowMs);
     } else if (!this.#isAwaitingClusterCheck) {
       this.#isAwaitingClusterCheck = true;
@@ -261,10 +255,10 @@ export class Connection {
   }
 
   #connect(nowMs: number): void {
-    const { failFast, clientState, session } = this.#options;
-    if (needsStandby(session)) clientState.keepStandby();
-    const waitMs = this.#stream.connect(nowMs);
-    if (this.#stream.isOpen) return;
+    const { failFast, clientState } = this.#options;
+    const queueWaitMs = getQueueWaitMs(!this.#outbox.isEmpty, this.sessionManager.timeoutMs);
+    const waitMs = this.#stream.connect(nowMs, queueWaitMs);
+    if (this.#stream.isOpen || waitMs === Number.POSITIVE_INFINITY) return;
     if (failFast && clientState.haveAllEndpointsFailed)
       this.#outbox.giveUpAll((outcome) => unreachableError(outcome, clientState.lastError));
     this.#timer.fireBy(nowMs + waitMs);
@@ -318,8 +312,7 @@ export class Connection {
       messages.push({ id, seq: 0, timeoutMs, ...sessionManager.startHandshake(id, nowMs) });
       return messages;
     }
-    const frame = outbox.takeFrame({ nowMs, canWrite });
-    const callMessages = watches.withBarrier(frame, takeId);
+    const callMessages = outbox.takeFrame({ nowMs, canWrite });
     return messages.length === 0 ? callMessages : [...messages, ...callMessages];
   }
 
@@ -331,14 +324,12 @@ export class Connection {
     // has delivered all watch events up to the given revision.
     else if (bookmark !== undefined) this.watches.confirm(bookmark);
     else if (live !== undefined) this.watches.confirm(live);
-    else if (stale !== undefined) {
-      this.watches.markStale(stale.ageMs);
-      this.#stream.failOverIfLeaderless();
-    } else if (ended !== undefined) this.#onSessionEnded(ended.cause);
+    else if (stale !== undefined) this.watches.markStale(stale.ageMs);
+    else if (ended !== undefined) this.#onSessionEnded(ended.cause);
   }
 
   #onResponse(response: wire.OperationResponse): void {
-    this.watches.onResponse(response.id, response.error !== undefined);
+    this.watches.onResponse(response.id);
     if (this.sessionManager.isHandshakeResponse(response.id))
       return this.#onHandshakeResponse(response);
     const operation = this.#outbox.takeInFlight(response.id, this.#stream.activity.lastFrameAtMs);
@@ -380,8 +371,10 @@ export class Connection {
     if (detail?.code === 'WRONG_SECRET' && this.sessionManager.dropStored())
       return this.#restart(0);
     const errorAction = detail === undefined ? 'resend' : classifyErrorResponse(detail, true);
+    // Add jitter to the member's retry delay, because it rejects many handshakes at once.
+    const retryAfterMs = detail?.retryAfterMs ?? 0;
     const waitMs = Math.max(
-      detail?.retryAfterMs ?? 0,
+      retryAfterMs + this.#options.random.below(retryAfterMs + 1),
       this.#getBackoffMs(this.sessionManager.onHandshakeRejected()),
     );
     if (errorAction === 'session-ended' || errorAction === 'final') {
@@ -410,7 +403,7 @@ export class Connection {
       const backoffMs = this.#getBackoffMs(operation.rejectionCount);
       this.#pausedUntilMs = this.#time.nowMs() + Math.max(detail.retryAfterMs, backoffMs);
       this.#outbox.resend(operation, wasNotApplied(detail));
-      if (isMemberFault) this.#stream.failOverFromFaultyMember(error);
+      if (isMemberFault) this.#stream.reportFault();
       this.#scheduleFlush();
     } else this.#outbox.fail(operation, error);
   }
@@ -429,13 +422,13 @@ export class Connection {
   /**
    * Handles an authentication or permission failure. Pending calls and new watches fail
    * immediately. Established watches and sessions are kept, because the client may get a new token
-   * or its roles back at any moment.
+   * or its roles back at any moment. A session that is still refused after its timeout is lost.
    */
   #onAuthFailure(error: RollcallError): void {
     this.#outbox.giveUpAll((outcome) => withOutcome(error, outcome));
     this.watches.rejectUnestablished(error);
-    if (!this.sessionManager.config.isLazy && this.sessionManager.id === undefined)
-      this.#loseSession(error);
+    const { config, id, mayHaveExpired } = this.sessionManager;
+    if (!config.isLazy && (id === undefined || mayHaveExpired.value)) this.#loseSession(error);
   }
 
   /**
@@ -525,26 +518,18 @@ export class Connection {
       this.#stream.hasReceivedFrame ? undefined : this.#options.clientState.lastError,
     );
 
-  #onTimer(wasProcessPaused: boolean): void {
+  #onTimer(wasProcessPaused: boolean, lateMs: number): void {
     if (this.endError !== undefined) return;
     const nowMs = this.#time.nowMs();
     // Do not time out calls right after a process pause, because their responses may be buffered
     // but unread. The timer fires again immediately, after they are read.
     if (!wasProcessPaused) this.#outbox.expire(nowMs, this.#createTimeoutError);
     if (this.hasEnded()) return;
-    this.#stream.checkSilence(nowMs, this.#isAwaitingResponse);
-    this.#probeMemberIfQuiet(nowMs, wasProcessPaused);
+    if (wasProcessPaused) this.#stream.silence.onProcessPaused(lateMs, nowMs);
+    if (this.#expectsBookmarks) this.watches.checkStaleness();
     if (this.#isInUse || this.#state === 'closing') this.#lastUsedAtMs = nowMs;
-    if (nowMs - this.#lastUsedAtMs >= IDLE_TIMEOUT_MS) this.closeIfIdle();
+    if (nowMs >= this.#lastUsedAtMs + IDLE_TIMEOUT_MS) this.closeIfIdle();
     this.#flush();
-  }
-
-  get #isAwaitingResponse(): boolean {
-    return (
-      this.#outbox.inFlightCount > 0 ||
-      this.sessionManager.isHandshaking ||
-      this.#stream.isConnecting
-    );
   }
 
   /** True if the member sends periodic bookmarks, so that their absence indicates a failure. */
@@ -552,23 +537,15 @@ export class Connection {
     return this.watches.size > 0 && this.sessionManager.config.isForRegistrations !== true;
   }
 
-  /**
-   * Probes a member that has gone quiet while watches or the session depend on it. A hung member
-   * does not respond, which triggers failover.
-   */
-  #probeMemberIfQuiet(nowMs: number, wasProcessPaused: boolean): void {
-    const expectsBookmarks = this.#expectsBookmarks;
-    if (expectsBookmarks) this.watches.checkStaleness();
-    const needsLiveMember = expectsBookmarks || nowMs >= this.sessionManager.probeDueMs;
-    // A member reports only once that it has lost the leader. If no other member was reachable at
-    // that moment, the failover failed, so retry it here.
-    if (needsLiveMember || this.#isAwaitingResponse) this.#stream.failOverIfLeaderless();
-    const isQuiet = nowMs >= this.#stream.activity.probeDueMs && !this.#isAwaitingResponse;
-    if (!needsLiveMember || !isQuiet || !this.#stream.isOpen) return;
-    // After a process pause, the member's response may be buffered but unread. Defer the probe to
-    // the next timer tick, which is due soon.
-    if (wasProcessPaused) return;
-    this.#outbox.add(new Operation<unknown>(planProbe(), PROBE_TIMEOUT_MS), nowMs);
+  /** Checks whether the member is silent. Returns the time of the next check. */
+  #checkSilence(nowMs: number): number {
+    const { isHandshaking, hasPendingTouch, timeoutMs } = this.sessionManager;
+    return this.#stream.checkSilence(nowMs, {
+      call: this.#outbox.inFlightCount > 0 || (isHandshaking && !this.#outbox.isEmpty),
+      acknowledgement: isHandshaking || hasPendingTouch || this.watches.isStarting,
+      bookmarks: this.#expectsBookmarks,
+      sessionTimeoutMs: timeoutMs,
+    });
   }
 
   /**
@@ -591,19 +568,15 @@ export class Connection {
     if (isInUse) this.#lastUsedAtMs = nowMs;
     this.#keepAlive(isInUse);
     const { sessionManager } = this;
-    const soonestMs = nowMs + SILENCE_CHECK_MS;
-    const deadlines = [this.#outbox.nextDueMs(), Math.max(soonestMs, sessionManager.touchDueMs)];
+    const deadlines = [this.#outbox.nextDueMs(), this.#checkSilence(nowMs)];
+    if (this.#stream.canSend) deadlines.push(sessionManager.touchDueMs);
     // The session's next state change must be timed exactly: once the session timeout passes, the
     // leader may expire the session and release its locks.
     deadlines.push(sessionManager.nextStateChangeMs(nowMs));
     if (nowMs < this.#pausedUntilMs) deadlines.push(this.#pausedUntilMs);
-    if (this.#isAwaitingResponse) deadlines.push(soonestMs);
-    if (this.#stream.isOpen) {
-      const checkTimes = [Math.max(this.#stream.activity.probeDueMs, sessionManager.probeDueMs)];
-      if (!isInUse) checkTimes.push(this.#lastUsedAtMs + IDLE_TIMEOUT_MS);
-      if (this.#expectsBookmarks) checkTimes.push(this.#stream.activity.getNextCheckMs(nowMs));
-      deadlines.push(Math.max(soonestMs, Math.min(...checkTimes)));
-    }
+    if (this.#stream.isOpen && !isInUse) deadlines.push(this.#lastUsedAtMs + IDLE_TIMEOUT_MS);
+    const { staleAtMs } = this.#stream.activity;
+    if (this.#expectsBookmarks && nowMs < staleAtMs) deadlines.push(staleAtMs);
     this.#timer.fireBy(Math.min(...deadlines));
   }
 }

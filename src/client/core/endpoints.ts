@@ -15,15 +15,10 @@ const FOREIGN_RETRY_MS = 30_000;
 /**
  * Maximum expected downtime of a restarting cluster. Once its cluster has been unreachable for this
  * long, the client may switch to a different cluster found at one of its endpoints. If that
- * endpoint was already known to belong to another cluster, the client waits for the maximum session
- * timeout instead.
+ * endpoint was already known to belong to another cluster, or was removed from this one, the client
+ * waits for the maximum session timeout instead.
  */
 const RESTART_MS_MAX = 10_000;
-/**
- * Time after which a failed endpoint is considered healthy again, because a restarted member should
- * be back by then.
- */
-const FAILURE_COOLDOWN_MS = 3_000;
 /**
  * Maximum number of tracked endpoints. A cluster has only a few members, so more indicates bad
  * data.
@@ -46,6 +41,8 @@ interface EndpointRecord {
    * reachable elsewhere.
    */
   isForeign: boolean;
+  /** Whether the cluster lists this endpoint as a member, or has stopped doing so. */
+  membership: 'unknown' | 'listed' | 'removed';
 }
 
 export class Endpoints {
@@ -94,6 +91,10 @@ export class Endpoints {
       if (!isConfigured && !discoveredEndpoints.has(endpoint)) this.#records.delete(endpoint);
     }
     for (const endpoint of discoveredEndpoints) this.#add(endpoint, false);
+    for (const record of this.#records.values()) {
+      if (discoveredEndpoints.has(record.endpoint)) record.membership = 'listed';
+      else if (record.membership === 'listed') record.membership = 'removed';
+    }
   }
 
   /** Records the cluster epoch that the member at `endpoint` reported. */
@@ -111,6 +112,7 @@ export class Endpoints {
       if (record.isForeign) record.backoffUntilMs = 0;
       record.clusterEpoch = undefined;
       record.isForeign = false;
+      record.membership = 'unknown';
     }
   }
 
@@ -144,7 +146,8 @@ export class Endpoints {
     const hasOtherEpoch = ({ clusterEpoch }: EndpointRecord): boolean =>
       clusterEpoch !== undefined && !isSameEpoch(clusterEpoch, currentEpoch);
     if (otherRecords.every(hasOtherEpoch)) return true;
-    const isForeign = this.#records.get(endpoint)?.isForeign === true;
+    const record = this.#records.get(endpoint);
+    const isForeign = record?.isForeign === true || record?.membership === 'removed';
     if (unreachableMs < (isForeign ? SESSION_TIMEOUT_MS_MAX : RESTART_MS_MAX)) return false;
     return otherRecords.every((candidate) => candidate.failures > 0 || hasOtherEpoch(candidate));
   }
@@ -167,30 +170,17 @@ export class Endpoints {
     record.lastError = reason;
   }
 
-  /** Returns the endpoint that can be tried soonest, and how long to wait before trying it. */
-  choose(nowMs: number) {
-    return this.#choose([...this.#records.values()], nowMs, ({ failures }) => failures === 0);
-  }
-
-  /**
-   * Chooses an endpoint other than the active `endpoint` for the standby connection, or returns
-   * undefined if there is none. Members that failed a while ago are eligible again; otherwise a
-   * restarted member would get no clients until the others failed.
-   */
-  chooseStandby(endpoint: string, nowMs: number) {
-    const otherRecords = [...this.#records.values()].filter(
-      (candidate) => candidate.endpoint !== endpoint,
+  /** Returns whether every other endpoint has failed at or after the given time. */
+  haveOthersFailed(endpoint: string, sinceMs: number): boolean {
+    return [...this.#records.values()].every(
+      (record) =>
+        record.endpoint === endpoint || (record.failures > 0 && record.failedAtMs >= sinceMs),
     );
-    const isHealthy = ({ failures, failedAtMs }: EndpointRecord) =>
-      failures === 0 || nowMs - failedAtMs >= FAILURE_COOLDOWN_MS;
-    return this.#choose(otherRecords, nowMs, isHealthy);
   }
 
-  #choose(
-    candidates: readonly EndpointRecord[],
-    nowMs: number,
-    isHealthy: (record: EndpointRecord) => boolean,
-  ) {
+  /** Returns the endpoint that can be tried soonest, and how long to wait before trying it. */
+  choose(nowMs: number, except?: string) {
+    const candidates = [...this.#records.values()].filter(({ endpoint }) => endpoint !== except);
     if (candidates.length === 0) return undefined;
     const availableRecords = candidates.filter(({ backoffUntilMs }) => backoffUntilMs <= nowMs);
     if (availableRecords.length === 0) {
@@ -199,7 +189,7 @@ export class Endpoints {
       );
       return { endpoint: soonestRecord.endpoint, waitMs: soonestRecord.backoffUntilMs - nowMs };
     }
-    const healthyRecords = availableRecords.filter(isHealthy);
+    const healthyRecords = availableRecords.filter(({ failures }) => failures === 0);
     if (healthyRecords.length > 0)
       return {
         endpoint: healthyRecords[this.#random.below(healthyRecords.length)]!.endpoint,
@@ -222,6 +212,7 @@ export class Endpoints {
       lastError: undefined,
       clusterEpoch: undefined,
       isForeign: false,
+      membership: 'unknown',
     });
   }
 }

@@ -5,6 +5,7 @@
  */
 import { isIP } from 'node:net';
 import {
+  type ChannelCredentials,
   type ChannelOptions,
   type Client,
   type ClientDuplexStream,
@@ -97,12 +98,34 @@ function toGrpcTarget(endpoint: string): string {
   return ipVersion === 0 ? endpoint : `ipv${ipVersion}:${endpoint}`;
 }
 
+/**
+ * Returns credentials that report the end of the TCP handshake. grpc-js has no event for it, but
+ * passes the socket to the credentials at that moment.
+ */
+function withTcpListener(
+  credentials: ChannelCredentials,
+  onReached: () => void,
+): ChannelCredentials {
+  const wrapper: ChannelCredentials = Object.create(credentials);
+  wrapper._createSecureConnector = (...args) => {
+    const connector = credentials._createSecureConnector(...args);
+    const connect = connector.connect.bind(connector);
+    connector.connect = (socket) => {
+      onReached();
+      return connect(socket);
+    };
+    return connector;
+  };
+  return wrapper;
+}
+
 class GrpcChannel implements Channel {
   readonly endpoint: string;
   readonly #client: Client;
   readonly #addClientHeaders: HeaderDecorator;
   readonly #streams = new Set<ChannelStream>();
   readonly #epochTracker = new EpochTracker();
+  isReached = false;
   isConnected = false;
   #isClosed = false;
 
@@ -113,7 +136,10 @@ class GrpcChannel implements Channel {
   ) {
     this.endpoint = endpoint;
     this.#addClientHeaders = addClientHeaders;
-    this.#client = openClient(toGrpcTarget(endpoint), credentials, {
+    const observedCredentials = withTcpListener(credentials, () => {
+      this.isReached = true;
+    });
+    this.#client = openClient(toGrpcTarget(endpoint), observedCredentials, {
       ...CHANNEL_OPTIONS,
       ...options,
     });

@@ -1,14 +1,16 @@
 /**
- * Manages a client's connections: an active one, and a warm standby to another member so that
- * failover from a dead or hung member needs no dial. When the active connection is abandoned, every
- * stream on it is notified once. The first stream to detect a failure triggers the failover for
- * all.
+ * Manages a client's connection to the cluster, as a state machine with two links. The *active* link
+ * carries all streams and calls. The *candidate* is the one attempt to replace it, and exists only
+ * while there is a reason to fail over.
  *
- * A client that only keeps instances registered has time to dial when it fails over. It has a
- * standby only temporarily, while its member looks unhealthy and after a failover.
+ *     no link ──dial──▶ active ──reason──▶ active + candidate ──candidate is better──▶ active
+ *        ▲───closed───────┘ ▲──reason gone, or candidate failed──┘
+ *
+ * Invariant: the active link keeps its place in an accept queue until another member has accepted
+ * the client, and the longer the client has waited, the less often it dials.
  */
 import type { MemberInfo } from '../../gen/index.js';
-import { backoffDelayMs } from '../../lib/backoff.js';
+import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
@@ -19,7 +21,7 @@ import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';
 import type { Endpoints } from './endpoints.js';
 import { ObservableValue } from './observable.js';
 import { connectionLostError, foreignClusterError } from './operation.js';
-import { DeadlineTimer, LATE_MS } from './timers.js';
+import { DeadlineTimer } from './timers.js';
 
 export interface MemberConnectionsOptions {
   readonly endpoints: Endpoints;
@@ -28,87 +30,62 @@ export interface MemberConnectionsOptions {
   readonly random: Random;
   readonly learnMembers: boolean;
   readonly log: ClientLogger;
-  readonly dials: DialCounter;
 }
 
 /** Timeout of the Status and Members RPCs that identify and probe a member. */
 const STATUS_TIMEOUT_MS = 2_000;
-/**
- * Hedging delay. If a connection or its first response takes longer than this, a second member is
- * dialed in parallel and the first to connect is used.
- */
-const HEDGE_DELAY_MS = 250;
-/**
- * Connect timeouts are extended when the process has many connection attempts in progress. This
- * fraction of the extension is also added to the delay before a second member is dialed in
- * parallel.
- */
-const HEDGE_ALLOWANCE_FRACTION = 0.1;
-/** Base timeout for establishing a connection. */
-const CONNECT_TIMEOUT_MS = 1_500;
-/**
- * A connection that breaks sooner than this counts as flapping. Repeated flapping triggers
- * reconnect backoff.
- */
+/** Time after which a dial is slow, unless the client has reason to expect an accept queue. */
+const SLOW_DIAL_MS = 250;
+/** Time that a candidate gets to connect. In an accept queue, it grows with the wait so far. */
+const CANDIDATE_TIMEOUT = { minMs: 1_500, maxMs: 15_000 };
+/** Backoff after a candidate that cost a member a connection, and was no better. */
+const CANDIDATE_BACKOFF: Backoff = { baseMs: 500, maxMs: 3_000 };
+/** A connection that ends sooner than this counts as flapping, which triggers reconnect backoff. */
 const STABLE_CONNECTION_MS = 1_000;
-/**
- * Retry interval while the configured endpoints belong to different clusters and a call needs a
- * connection.
- */
+/** Retry interval while the configured endpoints belong to different clusters. */
 const CLUSTER_MISMATCH_RETRY_MS = 1_000;
-/**
- * Minimum interval between polls of the member list. Polling is only needed without a session
- * stream or with older members, because streams push the list.
- */
-const MEMBER_POLL_INTERVAL_MS = 60_000;
-/**
- * Maximum random delay before replacing the standby (spare) connection. It spreads the load when
- * thousands of clients start at once, or need a new standby because a member died.
- */
-const STANDBY_JITTER_MS = 10_000;
-/**
- * Maximum random delay before opening a standby (spare) connection when the active member looks
- * unhealthy. Thousands of clients may notice that at once.
- */
-const URGENT_STANDBY_JITTER_MS = 1_000;
-/**
- * Maximum number of times that opening the standby (spare) connection is postponed because the
- * event loop is lagging, about one minute in total.
- */
-const STANDBY_DEFERRALS_MAX = 12;
-/**
- * How long a client without a permanent standby connection wants one after a sign of failure. It is
- * enough to dial it with jitter and to rebalance.
- */
-const TEMPORARY_STANDBY_MS = 3 * STANDBY_JITTER_MS;
-/**
- * How long the members may need after a failover to accept all clients of the failed member.
- * Meanwhile a pending dial does not time out, and a client without a permanent standby dials none.
- */
-const RECONNECT_WINDOW_MS = 10_000;
+const DIAL_TIMED_OUT = 'timed out while connecting';
 
 interface MemberLink {
   readonly channel: Channel;
-  /** Time at which dialing started or, once connected, at which the connection was established. */
-  sinceMs: number;
-  firstResponseAtMs: number | undefined;
+  /** Time at which dialing started, moved forward by pauses of this process. */
+  dialedAtMs: number;
+  /** How long a reconnecting client waits in the accept queue before it dials a candidate. */
+  queueWaitMs: number;
+  firstResponseAtMs?: number;
+  lastResponseAtMs?: number;
   isConnected: boolean;
   /**
    * The authentication error that the member returned before closing the connection. It is reported
    * instead of the resulting connection loss.
    */
   rejection?: RollcallError;
-  /** Reports to the dial counter that this dial has finished, successfully or not. */
-  readonly finishDial: () => void;
 }
 
-/** Describes the missing standby connection and when to dial it. */
-interface PendingStandby {
-  readonly current: MemberLink;
-  /** Time at which the standby should be dialed. */
-  readonly dueMs: number;
-  /** True if the active connection is healthy, so dialing the standby can be deferred. */
-  readonly canDefer: boolean;
+/**
+ * The reasons to dial a candidate, most urgent first.
+ *
+ * - `silent`: the active member may hang. Any member that responds first is better.
+ * - `unhealthy`: it responds, but cannot serve. Only a member that reports itself healthy is better.
+ * - `verify`: the cluster check needs a second member. The client stays.
+ * - `rebalance`: the active member has named one with fewer clients.
+ */
+const REASON_KINDS = ['silent', 'unhealthy', 'verify', 'rebalance'] as const;
+
+export interface FailoverReason {
+  readonly kind: (typeof REASON_KINDS)[number];
+  /** What is wrong with the active member, as in "has no leader". */
+  readonly text: string;
+  /** The member to try, once. By default, all are tried in turn. */
+  readonly endpoint?: string;
+  /** Returns false once the active member has recovered. */
+  applies(): boolean;
+}
+
+export interface ConnectionListener {
+  onConnected?(): void;
+  /** Called before the channel is closed. */
+  onAbandoned(channel: Channel): void;
 }
 
 export class MemberConnections {
@@ -120,17 +97,9 @@ export class MemberConnections {
    */
   isClusterVerified = true;
   readonly #options: MemberConnectionsOptions;
-  readonly #listeners = new Set<(channel: Channel, isHealthy: boolean) => void>();
+  readonly #listeners = new Set<ConnectionListener>();
   readonly #timer: DeadlineTimer;
-  /** Time until which the client wants a standby connection, or Infinity if it always does. */
-  #standbyWantedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Earliest time at which a new standby connection may be dialed. */
-  #standbyDueMs = Number.NEGATIVE_INFINITY;
-  /** True if the active member has looked unhealthy since the standby dial was last scheduled. */
-  #isStandbyUrgent = false;
-  /** Number of times that the current standby dial has been deferred. */
-  #standbyDeferrals = 0;
-  #membersUpdatedAtMs = Number.NEGATIVE_INFINITY;
+  #hasRequestedMembers = false;
   /** The check that all endpoints belong to one cluster, while it is running. */
   #clusterCheck: EndpointClusterCheck | undefined;
   /**
@@ -140,18 +109,24 @@ export class MemberConnections {
   #pendingAddresses: readonly string[] | undefined;
   #clusterCheckListeners: ((error: RollcallError | undefined) => void)[] = [];
   #active: MemberLink | undefined;
-  #standby: MemberLink | undefined;
+  #candidate: MemberLink | undefined;
+  /** The reasons to leave the active link, with the time at which each arose. */
+  readonly #reasons = new Map<FailoverReason, number>();
+  #failedCandidates = 0;
+  #candidateNotBeforeMs = 0;
   /** The channel on which a health probe is in flight. */
   #probedChannel: Channel | undefined;
-  /** End of the reconnect window that began when the last working connection was lost. */
-  #reconnectUntilMs = Number.NEGATIVE_INFINITY;
   #flaps = 0;
   #notBeforeMs = 0;
   lastError: RollcallError | undefined;
 
   constructor(options: MemberConnectionsOptions) {
     this.#options = options;
-    this.#timer = new DeadlineTimer(options.time, (_, lateMs) => this.#onTimer(lateMs));
+    this.#timer = new DeadlineTimer(options.time, (wasProcessPaused, lateMs) => {
+      for (const link of [this.#active, this.#candidate])
+        if (link !== undefined && wasProcessPaused) link.dialedAtMs += lateMs;
+      this.#advance();
+    });
     this.cluster = new ClusterIdentity(options);
     if (options.endpoints.all.length > 1) this.#startClusterCheck();
   }
@@ -174,113 +149,68 @@ export class MemberConnections {
     return this.#active?.firstResponseAtMs === undefined && this.#options.endpoints.allFailed;
   }
 
-  /** The standby channel to another member, if it is connected. */
-  get standby(): Channel | undefined {
-    return this.#standby?.isConnected === true ? this.#standby.channel : undefined;
-  }
-
-  /** Keeps a standby connection from now on, for a stream that must fail over without delay. */
-  keepStandby(): void {
-    if (this.#standbyWantedUntilMs === Number.POSITIVE_INFINITY) return;
-    this.#standbyWantedUntilMs = Number.POSITIVE_INFINITY;
-    if (this.#active?.firstResponseAtMs !== undefined) this.#ensureStandby();
-  }
-
-  #wantStandbyTemporarily(nowMs: number): void {
-    this.#standbyWantedUntilMs = Math.max(this.#standbyWantedUntilMs, nowMs + TEMPORARY_STANDBY_MS);
-  }
-
-  /** Dials the standby connection sooner, because a failover may be needed. */
-  expediteStandby(): void {
-    const nowMs = this.#options.time.nowMs();
-    this.#wantStandbyTemporarily(nowMs);
-    // Pick the random delay only once. Picking it on every call and keeping the earliest would make
-    // all clients dial almost immediately.
-    if (this.#standbyDueMs > nowMs + URGENT_STANDBY_JITTER_MS)
-      this.#scheduleStandby(nowMs, URGENT_STANDBY_JITTER_MS);
-    this.#isStandbyUrgent = true;
-    if (this.#standby === undefined) this.#ensureStandby();
-    else this.#expireStandbyDial(nowMs);
-  }
-
-  #expireStandbyDial(nowMs: number): void {
-    const standbyLink = this.#standby;
-    if (standbyLink?.isConnected === false && nowMs - standbyLink.sinceMs >= this.connectTimeoutMs)
-      this.discardStandby('timed out while connecting');
-  }
-
-  /**
-   * Called while the active dial is past the connect timeout. Returns true if it should continue.
-   * After a member has failed, the dial may be in an accept queue behind thousands of others. If all
-   * of them dialed again, the members would only ever accept abandoned connections. The hedged dial
-   * still times out, so that an unreachable member does not keep the client from the others.
-   */
-  extendDial(nowMs: number): boolean {
-    const canHedge = this.#options.endpoints.all.length > 2;
-    if (nowMs >= this.#reconnectUntilMs || !canHedge) return false;
-    this.#expireStandbyDial(nowMs);
-    return true;
-  }
-
-  /** Discards the standby connection because it is not a usable failover target. */
-  discardStandby(reason: string): void {
-    const standbyLink = this.#standby;
-    if (standbyLink !== undefined)
-      this.#onLinkFailed(standbyLink, connectionLostError(standbyLink.channel.endpoint, reason));
-  }
-
-  /** Connect timeout, extended according to the number of concurrent dials in this process. */
-  get connectTimeoutMs(): number {
-    return CONNECT_TIMEOUT_MS + this.#options.dials.allowanceMs;
-  }
-
   describe(): ClientDescription['endpoints'] {
-    const [activeEndpoint, standbyEndpoint] = [this.#active, this.#standby].map(
-      (link) => link?.channel.endpoint,
-    );
     return this.#options.endpoints.describe().map(({ endpoint, isFailing, lastError }) => {
       const inactiveUse = isFailing ? 'failing' : 'idle';
-      const endpointUse =
-        endpoint === activeEndpoint
-          ? 'current'
-          : endpoint === standbyEndpoint
-            ? 'standby'
-            : inactiveUse;
-      return { endpoint, use: endpointUse, lastError };
+      const use = endpoint === this.#active?.channel.endpoint ? 'current' : inactiveUse;
+      return { endpoint, use, lastError };
     });
   }
 
   /**
    * Returns the active channel, dialing one if necessary, or else the milliseconds to wait before
-   * trying again.
+   * trying again. `queueWaitMs` is how long the caller can wait for a member that may hang.
    */
-  getActiveChannel(): Channel | number {
+  getActiveChannel(queueWaitMs = CANDIDATE_TIMEOUT.minMs): Channel | number {
     if (this.state.value === 'CLOSED') return Number.POSITIVE_INFINITY;
-    if (this.#active !== undefined) return this.#active.channel;
-    const nowMs = this.#options.time.nowMs();
-    if (nowMs < this.#notBeforeMs) return this.#notBeforeMs - nowMs;
-    const standbyLink = this.#standby;
-    this.#standby = undefined;
-    if (this.#standbyDueMs <= nowMs) this.#scheduleStandby(nowMs);
-    const link = standbyLink ?? this.#dialNext(nowMs);
-    if (typeof link === 'number') return link;
-    this.#active = link;
-    if (!link.isConnected) this.#timer.fireBy(nowMs + this.#hedgeDelayMs);
-    else if (!this.isClusterVerified) this.#ensureStandby();
-    // `#ensureStandby` can complete the cluster check, which closes this connection if the
-    // endpoints belong to different clusters.
-    if (this.#active !== link) return this.getActiveChannel();
-    this.state.set(this.state.value === 'IDLE' ? 'CONNECTING' : this.state.value);
+    if (this.#active === undefined) {
+      const nowMs = this.#options.time.nowMs();
+      const next = this.#options.endpoints.choose(nowMs);
+      if (next === undefined) return Number.POSITIVE_INFINITY;
+      const waitMs = Math.max(next.waitMs, this.#notBeforeMs - nowMs);
+      if (waitMs > 0) return waitMs;
+      this.#active = this.#dial(next.endpoint);
+    }
+    const link = this.#active;
+    if (!link.isConnected && queueWaitMs < link.queueWaitMs) {
+      link.queueWaitMs = queueWaitMs;
+      this.#timer.fireBy(this.#getSlowDialMs(link));
+    }
+    if (this.state.value === 'IDLE') this.state.set('CONNECTING');
     return link.channel;
   }
 
-  /**
-   * Registers a listener for when the active connection is abandoned. `isHealthy` is true if it
-   * stays open as the standby.
-   */
-  onAbandon(listener: (channel: Channel, isHealthy: boolean) => void): () => void {
+  /** Adds a listener for the active connection. Returns a function that removes it. */
+  listen(listener: ConnectionListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  /** Looks for a better member for as long as the reason applies. It is idempotent. */
+  requestFailover(channel: Channel, reason: FailoverReason): void {
+    if (this.#active?.channel !== channel || this.#reasons.has(reason)) return;
+    const nowMs = this.#options.time.nowMs();
+    this.#reasons.set(reason, nowMs);
+    this.#timer.fireBy(nowMs);
+  }
+
+  /** Moves to a member with fewer clients, if it is one that this client may use. */
+  rebalanceTo(channel: Channel, endpoint: string): void {
+    if (!this.#options.endpoints.all.includes(endpoint) || this.#reasons.size > 0) return;
+    const text = 'has more clients than another member';
+    this.requestFailover(channel, { kind: 'rebalance', text, endpoint, applies: () => true });
+  }
+
+  /** Returns whether the member has sent anything on the active channel after the given time. */
+  hasRespondedSince(channel: Channel, sinceMs: number): boolean {
+    return (
+      this.#active?.channel === channel && (this.#active.lastResponseAtMs ?? sinceMs) > sinceMs
+    );
+  }
+
+  /** Records a further message on a stream whose first one went through `recordResponse`. */
+  recordActivity(nowMs: number): void {
+    if (this.#active !== undefined) this.#active.lastResponseAtMs = nowMs;
   }
 
   /**
@@ -296,6 +226,7 @@ export class MemberConnections {
       this.abandon(channel, foreignClusterError(endpoint));
       return false;
     }
+    link.lastResponseAtMs = nowMs;
     if (link.firstResponseAtMs === undefined) this.#markReady(link, nowMs);
     return true;
   }
@@ -315,35 +246,27 @@ export class MemberConnections {
     const { endpoints, log } = this.#options;
     const { endpoint } = link.channel;
     link.firstResponseAtMs = nowMs;
-    link.isConnected = true;
     endpoints.recordSuccess(endpoint);
     const isReconnect = this.state.value === 'DEGRADED';
     this.state.set('READY');
     const fields = { event: 'connection.ready', endpoint, isReconnect };
     log.info(fields, isReconnect ? 'reconnected' : 'connected');
     // With only one known endpoint there is no failover target, so fetch the member list now.
-    if (endpoints.all.length === 1) this.#pollMembers(link);
-    this.#ensureStandby();
+    if (endpoints.all.length === 1) this.#fetchMembers(link);
   }
 
   /**
    * Abandons the active connection because it failed, hung or was closed by the member. Does
-   * nothing if `channel` is no longer active.
+   * nothing if `channel` is no longer active. A candidate takes its place.
    */
   abandon(channel: Channel, error: RollcallError): void {
     const link = this.#active;
     if (link === undefined || link.channel !== channel) return;
     const { endpoint } = channel;
     const nowMs = this.#options.time.nowMs();
-    this.#active = undefined;
+    this.#promoteCandidate();
     this.lastError = link.rejection ?? error;
-    if (link.firstResponseAtMs !== undefined) {
-      this.cluster.recordContact(nowMs);
-      this.#wantStandbyTemporarily(nowMs);
-      this.#reconnectUntilMs = nowMs + RECONNECT_WINDOW_MS;
-      if (this.#standbyWantedUntilMs !== Number.POSITIVE_INFINITY)
-        this.#scheduleStandby(this.#reconnectUntilMs);
-    }
+    if (link.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
     this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
     this.#countFlap(link, nowMs);
     const fields = { event: 'connection.failed', endpoint, error };
@@ -351,9 +274,22 @@ export class MemberConnections {
       this.state.set('DEGRADED');
       this.#options.log.warn(fields, `connection lost: ${messageWithoutCode(error)}`);
     } else this.#options.log.debug(fields, `connection failed: ${messageWithoutCode(error)}`);
-    link.finishDial();
+    this.#release(channel);
+  }
+
+  #promoteCandidate(): void {
+    this.#active = this.#candidate;
+    this.#candidate = undefined;
+    for (const reason of this.#reasons.keys())
+      if (reason.kind !== 'verify') this.#reasons.delete(reason);
+    if (this.#reasons.size > 0) this.#timer.fireBy(this.#options.time.nowMs());
+    this.#failedCandidates = 0;
+    this.#candidateNotBeforeMs = 0;
+  }
+
+  #release(channel: Channel): void {
+    for (const listener of [...this.#listeners]) listener.onAbandoned(channel);
     channel.close();
-    for (const listener of [...this.#listeners]) listener(channel, false);
   }
 
   /**
@@ -362,37 +298,23 @@ export class MemberConnections {
   probe(channel: Channel): void {
     if (this.#probedChannel === channel) return;
     this.#probedChannel = channel;
+    const sentAtMs = this.#options.time.nowMs();
     channel
       .callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS })
-      .catch((error: RollcallError) => this.abandon(channel, error))
+      .catch((error: RollcallError) => {
+        if (!this.hasRespondedSince(channel, sentAtMs)) this.abandon(channel, error);
+      })
       .finally(() => {
         this.#probedChannel = undefined;
       });
   }
 
-  /** Swaps the active and standby connections, both of which are healthy, to rebalance clients. */
-  #swapWithStandby(activeLink: MemberLink, standbyLink: MemberLink): void {
-    const nowMs = this.#options.time.nowMs();
-    this.cluster.recordContact(nowMs);
-    // The previous connection must stay open until its sessions have reattached.
-    this.#wantStandbyTemporarily(nowMs);
-    this.#active = standbyLink;
-    this.#standby = activeLink;
-    activeLink.firstResponseAtMs = undefined;
-    const { endpoint } = standbyLink.channel;
-    this.#options.log.info({ endpoint }, 'moved to a member with fewer clients');
-    for (const listener of [...this.#listeners]) listener(activeLink.channel, true);
-  }
-
   close(): void {
     this.#timer.stop();
     this.#clusterCheck?.stop();
-    for (const link of [this.#active, this.#standby]) {
-      link?.finishDial();
-      link?.channel.close();
-    }
+    this.#closeCandidate();
+    this.#active?.channel.close();
     this.#active = undefined;
-    this.#standby = undefined;
     this.state.close('CLOSED');
   }
 
@@ -408,44 +330,147 @@ export class MemberConnections {
       this.#notBeforeMs = nowMs + backoffDelayMs(endpoints.backoff, this.#flaps, random);
   }
 
-  get #hedgeDelayMs(): number {
-    return HEDGE_DELAY_MS + this.#options.dials.allowanceMs * HEDGE_ALLOWANCE_FRACTION;
+  /** Makes the transition that is due, and sets the timer for the next one. */
+  #advance(): void {
+    const active = this.#active;
+    if (active === undefined) return;
+    const nowMs = this.#options.time.nowMs();
+    if (!active.isConnected && this.#findReason()?.kind !== 'silent') {
+      const slowAtMs = this.#getSlowDialMs(active);
+      if (nowMs < slowAtMs) return this.#timer.fireBy(slowAtMs);
+      const applies = () => !active.isConnected;
+      this.#reasons.set({ kind: 'silent', text: DIAL_TIMED_OUT, applies }, active.dialedAtMs);
+    }
+    const reason = this.#findReason();
+    const candidate = this.#candidate;
+    if (reason === undefined) {
+      this.#failedCandidates = 0;
+      this.#closeCandidate();
+    } else if (candidate === undefined) this.#dialCandidate(active, reason, nowMs);
+    else if (!candidate.isConnected) this.#awaitCandidate(active, candidate, reason);
+    else if (reason.kind === 'unhealthy') void this.#checkHealth(active, candidate);
+    else if (reason.kind !== 'verify') this.#failOver(active, reason);
   }
 
-  #scheduleStandby(nowMs: number, jitterMs = STANDBY_JITTER_MS): void {
-    this.#standbyDueMs = nowMs + this.#options.random.below(jitterMs);
-    this.#isStandbyUrgent = false;
+  /**
+   * Returns when a dial counts as slow. A client that has lost its member expects an accept queue,
+   * because all other clients of that member reconnect too.
+   */
+  #getSlowDialMs({ channel, dialedAtMs, queueWaitMs }: MemberLink): number {
+    const isQueued = channel.isReached && this.state.value === 'DEGRADED';
+    return dialedAtMs + (isQueued ? queueWaitMs : SLOW_DIAL_MS);
   }
 
-  #dialNext(nowMs: number): MemberLink | number {
-    const nextEndpoint = this.#options.endpoints.choose(nowMs);
-    if (nextEndpoint === undefined) return Number.POSITIVE_INFINITY;
-    return nextEndpoint.waitMs > 0 ? nextEndpoint.waitMs : this.#dial(nextEndpoint.endpoint);
+  /** Returns the most urgent reason that still applies, and forgets those that do not. */
+  #findReason(): FailoverReason | undefined {
+    for (const reason of this.#reasons.keys()) if (!reason.applies()) this.#reasons.delete(reason);
+    const getRank = ({ kind }: FailoverReason) => REASON_KINDS.indexOf(kind);
+    return [...this.#reasons.keys()].sort((a, b) => getRank(a) - getRank(b))[0];
+  }
+
+  #dialCandidate(active: MemberLink, reason: FailoverReason, nowMs: number): void {
+    const { endpoints } = this.#options;
+    const { endpoint } = active.channel;
+    const sinceMs = this.#reasons.get(reason)!;
+    // Silence may be a fault of the connection, or of one member behind a load balancer, so the
+    // same endpoint is a candidate too once the others have failed.
+    const canRedial = reason.kind === 'silent' && endpoints.haveOthersFailed(endpoint, sinceMs);
+    const next =
+      reason.endpoint === undefined
+        ? endpoints.choose(nowMs, canRedial ? undefined : endpoint)
+        : { endpoint: reason.endpoint, waitMs: 0 };
+    const redialAtMs = next?.endpoint === endpoint ? sinceMs + CANDIDATE_TIMEOUT.minMs : 0;
+    const notBeforeMs = Math.max(this.#notBeforeMs, this.#candidateNotBeforeMs, redialAtMs);
+    const dueMs = Math.max(nowMs + (next?.waitMs ?? Number.POSITIVE_INFINITY), notBeforeMs);
+    if (dueMs <= nowMs) this.#candidate = this.#dial(next!.endpoint);
+    this.#timer.fireBy(dueMs <= nowMs ? nowMs + CANDIDATE_TIMEOUT.minMs : dueMs);
+    if (dueMs > nowMs && reason.kind === 'verify') this.#clusterCheck?.markNoMoreEndpoints();
+  }
+
+  /** Times out a candidate's dial. Of two links that do not respond, the one in a queue is kept. */
+  #awaitCandidate(active: MemberLink, candidate: MemberLink, reason: FailoverReason): void {
+    const { minMs, maxMs } = CANDIDATE_TIMEOUT;
+    const { channel, dialedAtMs } = candidate;
+    const waitedMs = channel.isReached ? dialedAtMs - this.#reasons.get(reason)! : 0;
+    // An established connection is worth a longer wait, in case all members are paused.
+    const baseMs = channel.isReached && active.isConnected ? 2 * minMs : minMs;
+    const dueMs = dialedAtMs + Math.min(baseMs + 2 * Math.max(waitedMs, 0), maxMs);
+    if (this.#options.time.nowMs() < dueMs) return this.#timer.fireBy(dueMs);
+    const isActiveQueued = !active.isConnected && active.channel.isReached;
+    if (reason.kind === 'silent' && !isActiveQueued) this.#failOver(active, reason);
+    else this.#rejectCandidate(connectionLostError(channel.endpoint, DIAL_TIMED_OUT));
+  }
+
+  async #checkHealth(active: MemberLink, candidate: MemberLink): Promise<void> {
+    const { channel } = candidate;
+    if (this.#probedChannel === channel) return;
+    this.#probedChannel = channel;
+    const status = await channel
+      .callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS })
+      .catch(() => undefined);
+    if (this.#probedChannel === channel) this.#probedChannel = undefined;
+    if (candidate !== this.#candidate) return;
+    const { endpoint, clusterEpoch } = channel;
+    const nowMs = this.#options.time.nowMs();
+    this.cluster.recordContact(nowMs);
+    const reason = this.#findReason();
+    if (reason === undefined) this.#advance();
+    else if (!this.cluster.observeEpoch(endpoint, clusterEpoch, nowMs))
+      this.#rejectCandidate(foreignClusterError(endpoint));
+    else if (status?.hasQuorum && status.disk === 'ok' && !status.corrupt)
+      this.#failOver(active, reason);
+    else this.#rejectCandidate(connectionLostError(endpoint, 'cannot serve either'));
+  }
+
+  #failOver({ channel }: MemberLink, { kind, text, endpoint }: FailoverReason): void {
+    if (kind !== 'rebalance')
+      return this.abandon(channel, connectionLostError(channel.endpoint, text));
+    this.#promoteCandidate();
+    this.#options.log.info({ endpoint }, 'moved to a member with fewer clients');
+    this.#release(channel);
+  }
+
+  #rejectCandidate(error: RollcallError): void {
+    const { endpoints, time, random } = this.#options;
+    const { endpoint, isReached } = this.#candidate!.channel;
+    const nowMs = time.nowMs();
+    this.#closeCandidate();
+    endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
+    if (this.state.value !== 'READY') this.lastError = error;
+    if (isReached)
+      this.#candidateNotBeforeMs =
+        nowMs + equalJitterDelayMs(CANDIDATE_BACKOFF, this.#failedCandidates++, random);
+    for (const reason of this.#reasons.keys())
+      if (reason.endpoint !== undefined) this.#reasons.delete(reason);
+    this.#advance();
+  }
+
+  #closeCandidate(): void {
+    this.#candidate?.channel.close();
+    this.#candidate = undefined;
   }
 
   #dial(endpoint: string): MemberLink {
     const channel = this.#options.open(endpoint);
-    const sinceMs = this.#options.time.nowMs();
-    const finishDial = this.#options.dials.start();
-    const link: MemberLink = {
-      channel,
-      sinceMs,
-      firstResponseAtMs: undefined,
-      isConnected: false,
-      finishDial,
-    };
+    const dialedAtMs = this.#options.time.nowMs();
+    const link = { channel, dialedAtMs, queueWaitMs: Number.POSITIVE_INFINITY, isConnected: false };
     channel.connect({
-      onConnected: () => {
-        link.isConnected = true;
-        link.sinceMs = this.#options.time.nowMs();
-        finishDial();
-        this.#preferFasterDial(link);
-        this.#identifyMember(link);
-        this.#closeStandbyIfUnwanted();
-      },
-      onFailed: (error) => this.#onLinkFailed(link, error),
+      onConnected: () => this.#onConnected(link),
+      onFailed: (error) =>
+        link === this.#candidate ? this.#rejectCandidate(error) : this.abandon(channel, error),
     });
     return link;
+  }
+
+  #onConnected(link: MemberLink): void {
+    link.isConnected = true;
+    this.#clusterCheck?.queryMember(link.channel, (error) => {
+      link.rejection = error;
+    });
+    if (link === this.#active)
+      for (const listener of [...this.#listeners]) listener.onConnected?.();
+    // Decide from the timer, so that messages that have arrived from the active member count.
+    if (this.#candidate !== undefined) this.#timer.fireBy(this.#options.time.nowMs());
   }
 
   #startClusterCheck(previousCheck?: EndpointClusterCheck): void {
@@ -459,7 +484,12 @@ export class MemberConnections {
       if (error !== undefined) this.#onClusterMismatch(error, clusterCheck);
     };
     const { time, endpoints } = this.#options;
-    const onInconclusive = () => this.#ensureStandby();
+    const applies = () => this.#clusterCheck === clusterCheck;
+    const reason = { kind: 'verify', text: 'does not reach all endpoints', applies } as const;
+    const onInconclusive = (): void => {
+      if (this.#active !== undefined) this.requestFailover(this.#active.channel, reason);
+      this.#advance();
+    };
     const clusterCheck = new EndpointClusterCheck(
       { time, endpoints, onComplete, onInconclusive },
       previousCheck,
@@ -473,13 +503,13 @@ export class MemberConnections {
    */
   #onClusterVerified(members: readonly MemberInfo[]): void {
     const nowMs = this.#options.time.nowMs();
-    for (const link of [this.#active, this.#standby]) {
+    for (const link of [this.#active, this.#candidate]) {
       if (link !== undefined)
         this.cluster.observeEpoch(link.channel.endpoint, link.channel.clusterEpoch, nowMs);
     }
     const addresses = members.length > 0 ? getClientAddresses(members) : this.#pendingAddresses;
     if (addresses !== undefined) this.updateMembers(addresses);
-    this.#closeStandbyIfUnwanted();
+    this.#advance();
   }
 
   /**
@@ -488,8 +518,8 @@ export class MemberConnections {
    */
   #onClusterMismatch(error: RollcallError, clusterCheck: EndpointClusterCheck): void {
     const { endpoints, time } = this.#options;
-    const links = [this.#active, this.#standby];
-    this.discardStandby('belongs to a different cluster');
+    const links = [this.#active, this.#candidate];
+    this.#closeCandidate();
     if (this.#active !== undefined) this.abandon(this.#active.channel, error);
     for (const link of links)
       if (link !== undefined) endpoints.recordSuccess(link.channel.endpoint);
@@ -497,161 +527,14 @@ export class MemberConnections {
     this.#startClusterCheck(clusterCheck);
   }
 
-  /**
-   * Finds out which cluster a new connection belongs to. The active connection normally needs no
-   * extra RPC for this, because its first response carries the cluster epoch.
-   */
-  #identifyMember(link: MemberLink): void {
-    const { channel } = link;
-    if (this.#clusterCheck !== undefined) {
-      this.#clusterCheck.queryMember(channel, (error) => {
-        link.rejection = error;
-      });
-      this.#ensureStandby();
-    } else if (link === this.#standby) {
-      channel.callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS }).then(
-        ({ clients }) => this.#onStandbyStatus(link, clients),
-        () => undefined,
-      );
-    }
-  }
-
-  /**
-   * Moves to the standby's member if it has far fewer clients. `standbyClients` is that member's
-   * client count.
-   */
-  async #rebalance(standbyLink: MemberLink, standbyClients: number): Promise<void> {
-    const activeLink = this.#active;
-    if (activeLink?.firstResponseAtMs === undefined) return;
-    const shouldMove = await shouldRebalance(
-      activeLink.channel,
-      standbyClients,
-      this.#options.random,
-    );
-    const isUnchanged =
-      activeLink === this.#active && standbyLink === this.#standby && standbyLink.isConnected;
-    if (shouldMove && isUnchanged) this.#swapWithStandby(activeLink, standbyLink);
-  }
-
-  #onStandbyStatus(link: MemberLink, clients: number): void {
-    const { endpoint, clusterEpoch } = link.channel;
-    const nowMs = this.#options.time.nowMs();
-    if (link !== this.#standby) return;
-    if (this.cluster.observeEpoch(endpoint, clusterEpoch, nowMs))
-      return void this.#rebalance(link, clients);
-    if (this.#active?.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
-    this.#onLinkFailed(link, foreignClusterError(endpoint));
-  }
-
-  /** Abandons the active dial if the hedged second connection was established first. */
-  #preferFasterDial(link: MemberLink): void {
-    const activeLink = this.#active;
-    if (link !== this.#standby || activeLink === undefined || activeLink.isConnected) return;
-    this.abandon(
-      activeLink.channel,
-      connectionLostError(activeLink.channel.endpoint, 'timed out while connecting'),
-    );
-  }
-
-  #onLinkFailed(link: MemberLink, error: RollcallError): void {
-    this.abandon(link.channel, error);
-    if (link !== this.#standby) return;
-    this.#standby = undefined;
-    link.finishDial();
-    link.channel.close();
-    const nowMs = this.#options.time.nowMs();
-    this.#options.endpoints.recordFailure(link.channel.endpoint, nowMs, messageWithoutCode(error));
-    if (link.isConnected) this.#scheduleStandby(nowMs);
-    this.#ensureStandby();
-  }
-
-  /**
-   * Returns when to dial a standby, or undefined if there is no active connection, or if a standby
-   * already exists or is not wanted.
-   */
-  #getPendingStandby(): PendingStandby | undefined {
-    const activeLink = this.#active;
-    if (this.#standby !== undefined || activeLink === undefined) return undefined;
-    const canDefer = !this.#isStandbyUrgent && this.#standbyDeferrals < STANDBY_DEFERRALS_MAX;
-    if (activeLink.isConnected && this.isClusterVerified) {
-      if (this.#options.time.nowMs() >= this.#standbyWantedUntilMs) return undefined;
-      return { current: activeLink, dueMs: this.#standbyDueMs, canDefer };
-    }
-    const isNeededNow = activeLink.isConnected && this.#clusterCheck?.isInconclusive === true;
-    const dueMs = isNeededNow ? Number.NEGATIVE_INFINITY : activeLink.sinceMs + this.#hedgeDelayMs;
-    return { current: activeLink, dueMs, canDefer: false };
-  }
-
-  /**
-   * Opens or schedules the standby (spare) connection. Unless it is urgent, it is opened from a
-   * timer, so that it can be postponed if a late timer shows that the process is overloaded.
-   */
-  #ensureStandby(): void {
-    const pendingStandby = this.#getPendingStandby();
-    if (pendingStandby === undefined) return;
-    const nowMs = this.#options.time.nowMs();
-    if (pendingStandby.canDefer || nowMs < pendingStandby.dueMs)
-      this.#timer.fireBy(Math.max(nowMs, pendingStandby.dueMs));
-    else this.#dialStandby(pendingStandby.current, nowMs);
-  }
-
-  /**
-   * Dials the standby when it is due, unless the timer fired late, which means that the process is
-   * overloaded. Standby connections can wait but session heartbeats cannot: with thousands of
-   * clients in one process, standby dials would otherwise starve the heartbeats.
-   */
-  #onTimer(lateMs: number): void {
-    this.#closeStandbyIfUnwanted();
-    const pendingStandby = this.#getPendingStandby();
-    if (pendingStandby === undefined) return;
-    const nowMs = this.#options.time.nowMs();
-    const isDue = nowMs >= pendingStandby.dueMs;
-    const isDeferred = isDue && pendingStandby.canDefer && lateMs >= LATE_MS;
-    if (isDue && !isDeferred) return this.#dialStandby(pendingStandby.current, nowMs);
-    if (isDeferred) {
-      this.#standbyDeferrals++;
-      this.#scheduleStandby(nowMs);
-    }
-    this.#ensureStandby();
-  }
-
-  /**
-   * Closes a standby that is no longer wanted, or sets the timer to do so. One that hedges a dial
-   * or is part of the cluster check stays.
-   */
-  #closeStandbyIfUnwanted(): void {
-    const standbyLink = this.#standby;
-    if (standbyLink === undefined) return;
-    if (this.#options.time.nowMs() < this.#standbyWantedUntilMs)
-      return this.#timer.fireBy(this.#standbyWantedUntilMs);
-    if (this.#active?.isConnected !== true || !this.isClusterVerified) return;
-    this.#standby = undefined;
-    standbyLink.finishDial();
-    standbyLink.channel.close();
-  }
-
-  #dialStandby(activeLink: MemberLink, nowMs: number): void {
-    this.#standbyDeferrals = 0;
-    // Refresh the member list while opening the standby connection rather than at failover, when
-    // all clients of a dead member would ask at the same moment.
-    if (activeLink.firstResponseAtMs !== undefined) this.#pollMembers(activeLink);
-    const nextEndpoint = this.#options.endpoints.chooseStandby(activeLink.channel.endpoint, nowMs);
-    if (nextEndpoint?.waitMs === 0) this.#standby = this.#dial(nextEndpoint.endpoint);
-    else this.#clusterCheck?.markNoMoreEndpoints();
-    if (nextEndpoint !== undefined && nextEndpoint.waitMs > 0)
-      this.#timer.fireBy(nowMs + nextEndpoint.waitMs);
-  }
-
-  #pollMembers({ channel }: MemberLink): void {
-    const nowMs = this.#options.time.nowMs();
-    if (nowMs - this.#membersUpdatedAtMs < MEMBER_POLL_INTERVAL_MS || !this.#options.learnMembers)
-      return;
-    this.#membersUpdatedAtMs = nowMs;
+  #fetchMembers({ channel }: MemberLink): void {
+    if (this.#hasRequestedMembers || !this.#options.learnMembers) return;
+    this.#hasRequestedMembers = true;
     channel.callUnary(services.Cluster.Members, {}, { timeoutMs: STATUS_TIMEOUT_MS }).then(
       ({ members }) => this.updateMembers(getClientAddresses(members)),
       // On failure, retry on the next connection and keep using the known endpoints until then.
       () => {
-        this.#membersUpdatedAtMs = Number.NEGATIVE_INFINITY;
+        this.#hasRequestedMembers = false;
       },
     );
   }
@@ -662,92 +545,16 @@ export class MemberConnections {
    * discovered members and miss a misconfigured endpoint.
    */
   updateMembers(addresses: readonly string[]): void {
-    const { endpoints, learnMembers, time } = this.#options;
+    const { endpoints, learnMembers } = this.#options;
     if (!learnMembers || this.state.value === 'CLOSED') return;
     if (!this.isClusterVerified) {
       this.#pendingAddresses = addresses;
       return;
     }
-    const nowMs = time.nowMs();
-    this.#membersUpdatedAtMs = nowMs;
     endpoints.updateDiscovered(addresses);
-    // Add jitter, because all clients of a member are notified of a new member at the same time.
-    if (this.#standbyDueMs <= nowMs) this.#scheduleStandby(nowMs);
-    this.#ensureStandby();
   }
 }
 
 function getClientAddresses(members: readonly MemberInfo[]): readonly string[] {
   return members.map(({ address }) => address).filter(Boolean);
 }
-
-/**
- * Timeout for fetching a member's client count. Under normal load, even a member on another
- * continent responds within it.
- */
-const CLIENT_COUNT_TIMEOUT_MS = 250;
-/** A difference of fewer clients than this does not justify moving. */
-const REBALANCE_MARGIN_CLIENTS = 4;
-/** Resolution of the random fraction that decides whether a client moves. */
-const RANDOM_RESOLUTION = 1_000_000;
-
-/**
- * Returns true if this client should move to the standby member because it has far fewer clients. A
- * restarted member starts with none; without rebalancing, too many clients would move at once when
- * another member fails. The decision is randomized so that just enough clients move to even out the
- * load. If the active member responds slowly, the client stays, because moving would add load.
- */
-export async function shouldRebalance(
-  activeChannel: Channel,
-  standbyClients: number,
-  random: Random,
-): Promise<boolean> {
-  // Rebalancing never needs to move more than half of a member's clients, so a random half skips
-  // the Status RPC. Thousands of clients may run this check within seconds.
-  const randomFraction = random.below(RANDOM_RESOLUTION) / RANDOM_RESOLUTION;
-  if (randomFraction < 1 / 2) return false;
-  const callOptions = { timeoutMs: CLIENT_COUNT_TIMEOUT_MS };
-  const status = await activeChannel
-    .callUnary(services.Cluster.Status, {}, callOptions)
-    .catch(() => undefined);
-  const activeClients = status?.clients ?? 0;
-  return (
-    activeClients >= 2 * standbyClients + REBALANCE_MARGIN_CLIENTS &&
-    randomFraction >= (activeClients + standbyClients) / (2 * activeClients)
-  );
-}
-
-/** Approximate delay that each concurrent handshake adds to the others. */
-const PER_DIAL_MS = 10;
-/** Upper bound on the extra connect time, regardless of the number of concurrent dials. */
-const ALLOWANCE_MS_MAX = 30_000;
-
-/**
- * Counts the connection attempts in progress in this process, to extend connect timeouts
- * accordingly. Handshakes share the CPU: if a thousand clients lose their member at once and
- * mistake each other's load for a hung member, none of them ever finishes a handshake.
- */
-export class DialCounter {
-  #inProgress = 0;
-
-  /**
-   * Records the start of a dial. Returns an idempotent function to call when the dial succeeds,
-   * fails or is abandoned.
-   */
-  start(): () => void {
-    let isFinished = false;
-    this.#inProgress++;
-    return () => {
-      if (!isFinished) this.#inProgress--;
-      isFinished = true;
-    };
-  }
-
-  /** Extra time to allow for a dial because of the other dials in progress. */
-  get allowanceMs(): number {
-    return Math.min(ALLOWANCE_MS_MAX, Math.max(0, this.#inProgress - 1) * PER_DIAL_MS);
-  }
-}
-
-/** The dial counter shared by all clients in this process. */
-export const processDialCounter = new DialCounter();

@@ -4,29 +4,24 @@
  * interpret the operations on the stream.
  */
 import type * as wire from '../../gen/index.js';
-import type { StatusResponse } from '../../gen/index.js';
 import type { Random, Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
+import { QUIET_MS_MAX } from '../../model/stream-liveness.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { services } from '../../rpc/service-definitions.js';
 import type { Channel, ChannelStream } from './channel.js';
-import type { MemberConnections } from './member-connections.js';
-import { connectionLostError } from './operation.js';
+import type { FailoverReason, MemberConnections } from './member-connections.js';
+import { type Expectation, SilenceDetector } from './silence-detector.js';
 
 /**
- * Failover timing for a member that has lost its leader: wait up to `graceMs`, since a leader
- * usually returns by then, and probe the standby member at most every `intervalMs`.
+ * Time within which a member usually recovers by itself. A client looks for another at a random
+ * moment within it, and forgets an error that has not recurred for twice as long.
  */
-const LEADERLESS_FAILOVER = { graceMs: 1_000, intervalMs: 3_000 };
-/**
- * Failover timing for an unresponsive member. There is no grace period, because a caller is
- * waiting.
- */
-const UNRESPONSIVE_FAILOVER = { graceMs: 0, intervalMs: 1_000 };
+const RECOVERY_MS = 1_000;
 
 export interface SessionStreamListener {
   onItem(item: wire.StreamItem): void;
   onFrameDone(): void;
+  /** Called when the stream can be opened, or accepts frames again. */
   onDrain(): void;
   /** Called when one side could not process a message from the other. `onDisconnected` follows. */
   onProtocolError(error: RollcallError): void;
@@ -47,70 +42,67 @@ export interface SessionStreamDeps {
   readonly random: Random;
 }
 
-/** Time within which a session is expected to have reattached to another member. */
-const REATTACH_GRACE_MS = 5_000;
-
 /** Error codes for a client that is rejected because of its token, certificate or roles. */
 const AUTH_ERROR_CODES: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
 
 interface OpenStream {
   readonly channel: Channel;
   readonly stream: ChannelStream;
-  /**
-   * Accumulated time spent waiting for a response without receiving anything, as of the last check.
-   */
-  silenceMs: number;
-  checkedAtMs: number;
   /** The cluster epoch that the stream was opened for. */
   readonly clusterEpoch: string;
-  wasConnected: boolean;
   hasReceivedFrame: boolean;
   isBlocked: boolean;
-  /**
-   * Time at which the member reported that it has no confirmed leader, or undefined if it has one.
-   */
-  leaderlessAtMs: number | undefined;
+  /** True while the member reports that it has no leader, and that another member may have one. */
+  isIsolated: boolean;
+  /** True while the member reports that no member has a leader. */
+  isClusterLeaderless: boolean;
+  /** Time of the last error response that indicates a fault of the member. */
+  faultAtMs: number;
 }
 
 export class SessionStream {
   readonly activity: StreamActivity;
+  readonly silence: SilenceDetector;
   readonly #links: MemberConnections;
   readonly #listener: SessionStreamListener;
-  readonly #removeAbandonListener: () => void;
-  readonly #leaderlessFailover: FailoverProbe;
-  readonly #unresponsiveFailover: FailoverProbe;
-  readonly #silenceTimeout = new SilenceTimeout();
+  readonly #stopListening: () => void;
   readonly #time: Time;
+  readonly #random: Random;
   #openStream: OpenStream | undefined;
+
+  readonly #silent: FailoverReason = {
+    kind: 'silent',
+    text: 'stopped responding',
+    applies: () => this.isOpen && this.#time.nowMs() >= this.silence.dueMs,
+  };
+  readonly #leaderless: FailoverReason = {
+    kind: 'unhealthy',
+    text: 'has no leader',
+    applies: () => this.#openStream?.isIsolated === true,
+  };
+  readonly #faulty: FailoverReason = {
+    kind: 'unhealthy',
+    text: 'rejects requests',
+    applies: () =>
+      this.#openStream?.isClusterLeaderless === false &&
+      this.#time.nowMs() - this.#openStream.faultAtMs < 2 * RECOVERY_MS,
+  };
 
   constructor({ clientState, time, random }: SessionStreamDeps, listener: SessionStreamListener) {
     this.activity = new StreamActivity(time.nowMs());
+    this.silence = new SilenceDetector();
     this.#links = clientState;
     this.#listener = listener;
-    this.#leaderlessFailover = new FailoverProbe({
-      clientState,
-      time,
-      random,
-      ...LEADERLESS_FAILOVER,
-    });
-    this.#unresponsiveFailover = new FailoverProbe({
-      clientState,
-      time,
-      random,
-      ...UNRESPONSIVE_FAILOVER,
-    });
     this.#time = time;
-    this.#removeAbandonListener = clientState.onAbandon((channel, isHealthy) =>
-      this.#onChannelAbandoned(channel, isHealthy),
-    );
+    this.#random = random;
+    this.#stopListening = clientState.listen({
+      onConnected: () => listener.onDrain(),
+      onAbandoned: (channel) => this.#onChannelAbandoned(channel),
+    });
   }
 
   get isOpen(): boolean {
     return this.#openStream !== undefined;
-  }
-
-  get isConnecting(): boolean {
-    return this.#openStream?.channel.isConnected === false;
   }
 
   /** True if the member has sent at least one frame on the current stream. */
@@ -133,12 +125,13 @@ export class SessionStream {
 
   /**
    * Opens the stream if necessary. Returns 0 if it is open, otherwise the milliseconds to wait
-   * before retrying.
+   * before retrying: Infinity during a dial, whose end is reported by `onDrain`.
    */
-  connect(nowMs: number): number {
+  connect(nowMs: number, queueWaitMs: number): number {
     if (this.#openStream !== undefined) return 0;
-    const channel = this.#links.getActiveChannel();
+    const channel = this.#links.getActiveChannel(queueWaitMs);
     if (typeof channel === 'number') return channel;
+    if (!channel.isConnected) return Number.POSITIVE_INFINITY;
     const { clusterEpoch } = this.#links.cluster;
     const handler = {
       onFrame: (frame: wire.StreamResponse) => this.#onFrame(openStream, frame),
@@ -152,14 +145,14 @@ export class SessionStream {
       channel,
       stream: channel.open(handler, clusterEpoch),
       clusterEpoch,
-      silenceMs: 0,
-      checkedAtMs: nowMs,
-      wasConnected: channel.isConnected,
       hasReceivedFrame: false,
       isBlocked: false,
-      leaderlessAtMs: undefined,
+      isIsolated: false,
+      isClusterLeaderless: false,
+      faultAtMs: Number.NEGATIVE_INFINITY,
     };
     this.#openStream = openStream;
+    this.silence.onOpened(nowMs);
     this.activity.lastFrameAtMs = nowMs;
     return 0;
   }
@@ -170,71 +163,23 @@ export class SessionStream {
   }
 
   /**
-   * Starts measuring silence when a request is sent on an idle stream. Silence accumulated earlier
-   * still counts.
+   * Records what the client is waiting for, and requests a failover if it is overdue. Returns the
+   * time at which to call it again.
    */
-  startSilenceTimer(nowMs: number): void {
-    if (this.#openStream !== undefined) this.#openStream.checkedAtMs = nowMs;
+  checkSilence(nowMs: number, expectation: Expectation): number {
+    if (this.#openStream === undefined) return Number.POSITIVE_INFINITY;
+    this.silence.expect(nowMs, expectation);
+    const { dueMs } = this.silence;
+    if (nowMs < dueMs) return dueMs;
+    this.#links.requestFailover(this.#openStream.channel, this.#silent);
+    return Number.POSITIVE_INFINITY;
   }
 
-  /** Fails over if the member has been unresponsive for too long while a response is pending. */
-  checkSilence(nowMs: number, isAwaitingResponse: boolean): void {
-    const openStream = this.#openStream;
-    if (openStream === undefined) return;
-    if (!openStream.wasConnected && openStream.channel.isConnected) {
-      // Do not count connect time against the member, because all connections are slow during a
-      // reconnect storm.
-      openStream.wasConnected = true;
-      openStream.silenceMs = 0;
-      openStream.checkedAtMs = nowMs;
-    }
-    countSilence(openStream, nowMs, isAwaitingResponse);
-    const { isConnected } = openStream.channel;
-    const limitMs = isConnected
-      ? this.#silenceTimeout.limitMs(nowMs)
-      : this.#links.connectTimeoutMs;
-    if (openStream.silenceMs >= limitMs) {
-      if (isConnected) this.#silenceTimeout.lastExpiredAtMs = nowMs;
-      else if (this.#links.extendDial(nowMs)) return;
-      this.#abandonUnresponsive(openStream);
-    } else if (isConnected) {
-      const isSilent = (standbyLatencyMs: number): boolean =>
-        this.#silenceTimeout.isExceeded(openStream.silenceMs, standbyLatencyMs, this.#time.nowMs());
-      if (isSilent(0))
-        this.#unresponsiveFailover.run(isSilent, () => this.#abandonUnresponsive(openStream));
-    }
-  }
-
-  #abandonUnresponsive({ channel }: OpenStream): void {
-    this.#links.abandon(channel, connectionLostError(channel.endpoint, 'stopped responding'));
-  }
-
-  /** Fails over from a member that has reported no leader, if the standby member has one. */
-  failOverIfLeaderless(): void {
-    const openStream = this.#openStream;
-    if (openStream?.leaderlessAtMs === undefined) return;
-    const { channel } = openStream;
-    const isWorseThanStandby = (standbyLatencyMs: number): boolean => {
-      const leaderlessMs =
-        this.#time.nowMs() - (openStream.leaderlessAtMs ?? Number.POSITIVE_INFINITY);
-      return openStream === this.#openStream && isMuchSlowerThan(leaderlessMs, standbyLatencyMs);
-    };
-    this.#leaderlessFailover.run(isWorseThanStandby, () =>
-      this.#links.abandon(channel, connectionLostError(channel.endpoint, 'has no leader')),
-    );
-  }
-
-  /**
-   * Fails over to a healthy standby after the member returned an error that indicates a member
-   * fault.
-   */
-  failOverFromFaultyMember(error: RollcallError): void {
-    const openStream = this.#openStream;
-    if (openStream === undefined) return;
-    this.#unresponsiveFailover.run(
-      () => openStream === this.#openStream,
-      () => this.#links.abandon(openStream.channel, error),
-    );
+  /** Looks for a healthy member after an error response that indicates a fault of this one. */
+  reportFault(): void {
+    if (this.#openStream === undefined) return;
+    this.#openStream.faultAtMs = this.#time.nowMs();
+    this.#links.requestFailover(this.#openStream.channel, this.#faulty);
   }
 
   /** Closes the stream but keeps the connection to the member. */
@@ -245,14 +190,15 @@ export class SessionStream {
 
   close(): void {
     this.drop();
-    this.#removeAbandonListener();
+    this.#stopListening();
   }
 
   #onFrame(openStream: OpenStream, frame: wire.StreamResponse): void {
     if (openStream !== this.#openStream) return;
     const nowMs = this.#time.nowMs();
-    this.#silenceTimeout.recordSilence(openStream.silenceMs, nowMs);
-    openStream.silenceMs = 0;
+    const lastItem = frame.items.at(-1);
+    this.silence.onFrame(nowMs, (lastItem?.progress ?? lastItem?.stale) !== undefined);
+    this.#links.recordActivity(nowMs);
     this.activity.lastFrameAtMs = nowMs;
     if (!openStream.hasReceivedFrame) {
       openStream.hasReceivedFrame = true;
@@ -260,14 +206,25 @@ export class SessionStream {
         return;
     }
     for (const item of frame.items) {
-      if (item.stale !== undefined) openStream.leaderlessAtMs ??= this.#time.nowMs();
-      else if (item.live !== undefined || item.bookmark !== undefined)
-        openStream.leaderlessAtMs = undefined;
+      if ((item.stale ?? item.live ?? item.bookmark) !== undefined)
+        this.#onLeaderStatus(openStream, item.stale);
+      else if (item.moveTo !== undefined) this.#links.rebalanceTo(openStream.channel, item.moveTo);
       else if (item.members !== undefined) this.#links.updateMembers(item.members.addresses);
       this.#listener.onItem(item);
       if (openStream !== this.#openStream) return;
     }
     this.#listener.onFrameDone();
+  }
+
+  /** `stale` is undefined if the member has a leader. */
+  #onLeaderStatus(openStream: OpenStream, stale: wire.Stale | undefined): void {
+    const wasIsolated = openStream.isIsolated;
+    openStream.isClusterLeaderless = stale?.clusterWide === true;
+    openStream.isIsolated = stale !== undefined && !openStream.isClusterLeaderless;
+    if (wasIsolated || !openStream.isIsolated) return;
+    this.#time.after(this.#random.below(RECOVERY_MS), () =>
+      this.#links.requestFailover(openStream.channel, this.#leaderless),
+    );
   }
 
   #onEnded(openStream: OpenStream, error: RollcallError): void {
@@ -284,25 +241,25 @@ export class SessionStream {
       this.#links.handleWrongCluster(channel, clusterEpoch) &&
       openStream === this.#openStream
     )
-      this.#onChannelAbandoned(channel, false);
+      this.#onChannelAbandoned(channel);
   }
 
-  #onChannelAbandoned(channel: Channel, isHealthy: boolean): void {
-    const openStream = this.#openStream;
-    if (openStream?.channel !== channel) return;
-    this.#openStream = undefined;
-    // Delay closing the stream to a healthy member. Otherwise it would report the session as
-    // disconnected before it has reattached elsewhere.
-    if (isHealthy) this.#time.after(REATTACH_GRACE_MS, () => openStream.stream.close());
-    else openStream.stream.close();
+  #onChannelAbandoned(channel: Channel): void {
+    if (this.#openStream?.channel !== channel) return this.#listener.onDrain();
+    const nowMs = this.#time.nowMs();
+    // Without this, a member that was only slow would start the session's grace period.
+    this.#openStream.stream.send({ leaving: true });
+    this.drop();
+    this.silence.onAbandoned(nowMs);
+    this.activity.onDisconnected(nowMs);
     this.#listener.onDisconnected();
   }
 }
 
-/** Interval at which an idle stream with watches is probed for liveness. */
-const PROBE_INTERVAL_MS = 1_000;
+/** Time for a failover, after which watches that lack a leader confirmation are marked stale. */
+const FAILOVER_MS = 2_000;
 /** Watches are marked stale after this long without a leader confirmation, for any reason. */
-export const CONFIRMATION_MS_MAX = 2_500;
+export const CONFIRMATION_MS_MAX = QUIET_MS_MAX + FAILOVER_MS;
 
 /**
  * Records when a stream last received any frame and when it last received a leader confirmation.
@@ -310,190 +267,32 @@ export const CONFIRMATION_MS_MAX = 2_500;
 export class StreamActivity {
   lastFrameAtMs: number;
   confirmedAtMs: number;
+  /** Time at which the watches become stale, unless they are confirmed first. */
+  staleAtMs: number;
 
   constructor(nowMs: number) {
     this.lastFrameAtMs = nowMs;
     this.confirmedAtMs = nowMs;
+    this.staleAtMs = nowMs + CONFIRMATION_MS_MAX;
+  }
+
+  /** Starts waiting for the first confirmation of a stream that had no watches. */
+  onFirstWatch(nowMs: number): void {
+    this.confirmedAtMs = nowMs;
+    this.staleAtMs = nowMs + FAILOVER_MS;
+  }
+
+  onConfirmed(): void {
+    this.confirmedAtMs = this.lastFrameAtMs;
+    this.staleAtMs = this.lastFrameAtMs + CONFIRMATION_MS_MAX;
+  }
+
+  onDisconnected(nowMs: number): void {
+    this.staleAtMs = Math.min(this.staleAtMs, nowMs + FAILOVER_MS);
   }
 
   /** Returns the age of the last leader confirmation if it is stale, otherwise undefined. */
   getStaleAgeMs(nowMs: number): number | undefined {
-    const ageMs = nowMs - this.confirmedAtMs;
-    return ageMs >= CONFIRMATION_MS_MAX ? Math.round(ageMs) : undefined;
+    return nowMs >= this.staleAtMs ? Math.round(nowMs - this.confirmedAtMs) : undefined;
   }
-
-  /** Time at which the stream counts as idle and should be probed, unless a frame arrives first. */
-  get probeDueMs(): number {
-    return this.lastFrameAtMs + PROBE_INTERVAL_MS;
-  }
-
-  /** Returns the time of the next staleness check or probe for the watches. */
-  getNextCheckMs(nowMs: number): number {
-    const staleAtMs = this.confirmedAtMs + CONFIRMATION_MS_MAX;
-    return staleAtMs > nowMs ? Math.min(staleAtMs, this.probeDueMs) : this.probeDueMs;
-  }
-}
-
-/**
- * Minimum silence after which a member counts as unresponsive. A healthy member sends a progress
- * message at least every 250 ms while a request is pending.
- */
-export const SILENCE_MS_MAX = 450;
-export const SILENCE_CHECK_MS = 75;
-
-/**
- * Adds to the time for which the member has left a request unanswered. Call it about every
- * SILENCE_CHECK_MS. Each call adds at most that interval, so that a pause of the client process is
- * not blamed on the member.
- */
-function countSilence(openStream: OpenStream, nowMs: number, isAwaitingResponse: boolean): void {
-  const elapsedMs = Math.min(nowMs - openStream.checkedAtMs, SILENCE_CHECK_MS);
-  openStream.checkedAtMs = nowMs;
-  if (isAwaitingResponse) openStream.silenceMs += elapsedMs;
-}
-
-/** How long to stay with an unresponsive member if no other member is known to be healthier. */
-const SILENCE_TIMEOUT_MS = 2_000;
-/**
- * How long to stay with an unresponsive member if another one timed out recently. It is longer than
- * the normal timeout, because repeated timeouts suggest overload rather than a failure.
- */
-const REPEATED_SILENCE_TIMEOUT_MS = 4_000;
-const REPEAT_WINDOW_MS = 60_000;
-/**
- * A delay must be at least this many times the current typical delay to count as a failure rather
- * than general load.
- */
-const SLOWNESS_FACTOR = 3;
-/**
- * How long the longest recent response delay is remembered as the baseline for detecting an
- * unresponsive member.
- */
-const TYPICAL_SILENCE_TTL_MS = 10_000;
-
-/**
- * Returns true if a member's delay is long enough to justify failing over to one that responded in
- * `standbyLatencyMs`. If all members are intermittently slow, a failover only restarts the pending
- * requests and soon leads to another.
- */
-function isMuchSlowerThan(delayMs: number, standbyLatencyMs: number): boolean {
-  return delayMs >= SLOWNESS_FACTOR * standbyLatencyMs;
-}
-
-/** Adaptive timeout that decides how long to stay with an unresponsive member. */
-class SilenceTimeout {
-  /** Time at which the silence timeout last expired. */
-  lastExpiredAtMs = Number.NEGATIVE_INFINITY;
-  /** The longest recent wait for a response that did eventually arrive. */
-  #typicalMs = 0;
-  #typicalAtMs = Number.NEGATIVE_INFINITY;
-
-  /**
-   * Returns how long to wait for an unresponsive member when no other member is known to be
-   * healthier.
-   */
-  limitMs(nowMs: number): number {
-    return nowMs - this.lastExpiredAtMs < REPEAT_WINDOW_MS
-      ? REPEATED_SILENCE_TIMEOUT_MS
-      : SILENCE_TIMEOUT_MS;
-  }
-
-  /**
-   * Returns true if the member has been unresponsive for much longer than both the standby member's
-   * response time and its own recent response delays.
-   */
-  isExceeded(silenceMs: number, standbyLatencyMs: number, nowMs: number): boolean {
-    const typicalMs = nowMs - this.#typicalAtMs < TYPICAL_SILENCE_TTL_MS ? this.#typicalMs : 0;
-    return (
-      silenceMs >= SILENCE_MS_MAX &&
-      isMuchSlowerThan(silenceMs, Math.max(standbyLatencyMs, typicalMs))
-    );
-  }
-
-  /** Records how long the member took to respond, as a baseline for normal delays. */
-  recordSilence(silenceMs: number, nowMs: number): void {
-    const isTypicalExpired = nowMs - this.#typicalAtMs >= TYPICAL_SILENCE_TTL_MS;
-    if (silenceMs < this.#typicalMs && !isTypicalExpired) return;
-    this.#typicalMs = silenceMs;
-    this.#typicalAtMs = nowMs;
-  }
-}
-
-/** Timeout for probing the standby. A slower member is not a useful failover target. */
-const STANDBY_PROBE_TIMEOUT_MS = 2_000;
-/**
- * If a timeout fires this much too late, the local process was paused and the response may be
- * buffered unread.
- */
-const PROCESS_PAUSE_MS = 100;
-
-interface FailoverProbeOptions extends SessionStreamDeps {
-  /**
-   * Grace period for the active member to recover. The standby is probed at a random time within
-   * it.
-   */
-  readonly graceMs: number;
-  /** Minimum interval between probes of the standby. */
-  readonly intervalMs: number;
-}
-
-/**
- * Probes the standby member before failing over. The client leaves a slow or leaderless member only
- * for one that is neither, because when all members are overloaded, moving clients add load until
- * no client is served. Probes are jittered and rate-limited, since thousands of clients may send
- * them at once.
- */
-class FailoverProbe {
-  readonly #options: FailoverProbeOptions;
-  #isProbing = false;
-  #notBeforeMs = Number.NEGATIVE_INFINITY;
-
-  constructor(options: FailoverProbeOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * Calls `failOver` if the standby proves healthy and `shouldFailOver` still holds.
-   * `shouldFailOver` receives the standby's response time, or 0 before the probe.
-   */
-  run(shouldFailOver: (latencyMs: number) => boolean, failOver: () => void): void {
-    const { time, random, graceMs } = this.#options;
-    if (this.#isProbing || time.nowMs() < this.#notBeforeMs) return;
-    this.#isProbing = true;
-    const probe = async (): Promise<void> => {
-      const latencyMs = shouldFailOver(0) ? await this.#probeStandby() : undefined;
-      this.#isProbing = false;
-      // Defer the decision by one tick, so that frames from the active member that arrived with the
-      // probe response are processed first.
-      if (latencyMs !== undefined) time.after(0, () => shouldFailOver(latencyMs) && failOver());
-    };
-    if (graceMs === 0) void probe();
-    else time.after(random.below(graceMs), () => void probe());
-  }
-
-  /** Returns the standby's response time if it reports itself healthy, otherwise undefined. */
-  async #probeStandby(): Promise<number | undefined> {
-    const { clientState, time, intervalMs } = this.#options;
-    const standby = clientState.standby;
-    if (standby === undefined) {
-      clientState.expediteStandby();
-      return undefined;
-    }
-    const startedAtMs = time.nowMs();
-    this.#notBeforeMs = startedAtMs + intervalMs;
-    const callOptions = { timeoutMs: STANDBY_PROBE_TIMEOUT_MS };
-    const status = await standby
-      .callUnary(services.Cluster.Status, {}, callOptions)
-      .catch(() => undefined);
-    const latencyMs = time.nowMs() - startedAtMs;
-    if (standby !== clientState.standby) return undefined;
-    if (status !== undefined) return isHealthy(status) ? latencyMs : undefined;
-    if (latencyMs < STANDBY_PROBE_TIMEOUT_MS + PROCESS_PAUSE_MS)
-      clientState.discardStandby('is not responding either');
-    return undefined;
-  }
-}
-
-function isHealthy({ hasQuorum, disk, corrupt }: StatusResponse): boolean {
-  return hasQuorum && disk === 'ok' && !corrupt;
 }

@@ -4,7 +4,6 @@
  */
 import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';
@@ -64,6 +63,9 @@ const TOUCH_RETRY_MS = 3_000;
  * shortened by the maximum clock rate error, so that the client gives up before any leader could
  * have expired the session and released its nodes (S13). For a session that relies on TCP
  * keepalive, the time until SUSPENDED starts when a heartbeat is due or the connection is lost.
+ *
+ * A session that holds only registrations stays SUSPENDED instead of becoming LOST by the clock. It
+ * protects no exclusive access, and replacing it would add load just when the cluster is slow.
  *
  * Invariant: deadlines count from when the last acknowledged heartbeat was sent, never from when
  * the acknowledgement arrived.
@@ -129,15 +131,13 @@ export class SessionStateTracker {
     return Math.min(this.touchDueMs, this.#lastTouchAtMs + this.#shortestTimeoutMs / 3);
   }
 
-  /**
-   * Time at which to probe the member if a heartbeat is still unacknowledged. It is early enough to
-   * move to another member before the session expires.
-   */
-  get probeDueMs(): number {
-    const [touch] = this.#pendingTouches;
-    return touch === undefined
-      ? Number.POSITIVE_INFINITY
-      : touch.sentAtMs + this.#shortestIntervalMs / 2;
+  get hasPendingTouch(): boolean {
+    return this.#pendingTouches.length > 0;
+  }
+
+  /** Returns whether a leader could have expired the session by now (S13). */
+  mayHaveExpired(nowMs: number): boolean {
+    return nowMs >= this.#lostAtMs;
   }
 
   /** Records that a heartbeat (touch) is being sent and returns its sequence number. */
@@ -179,12 +179,14 @@ export class SessionStateTracker {
   /** Updates the state from the clock. Must be called no later than `nextDueMs`. */
   tick(nowMs: number): LocalSessionState {
     if (this.state === 'LOST') return this.state;
-    if (nowMs >= this.#lostAtMs) this.state = 'LOST';
+    if (this.mayHaveExpired(nowMs) && this.timing.isForRegistrations !== true) this.state = 'LOST';
     else if (nowMs >= this.#suspendAtMs) this.state = 'SUSPENDED';
     return this.state;
   }
 
   nextDueMs(nowMs: number): number {
+    if (this.timing.isForRegistrations === true && this.mayHaveExpired(nowMs))
+      return Number.POSITIVE_INFINITY;
     return nowMs < this.#suspendAtMs ? this.#suspendAtMs : this.#lostAtMs;
   }
 
@@ -243,17 +245,6 @@ export interface SessionConfig {
 }
 
 /**
- * Returns whether a connection gains from a standby to another member. Calls, watches and locks do,
- * because an application waits for them. Registrations do only if they have little time to
- * reattach.
- */
-export function needsStandby(config: SessionConfig): boolean {
-  if (config.isForRegistrations !== true) return true;
-  const hasShortGrace = config.graceMs > 0 && !reliesOnTcpKeepalive(config);
-  return hasShortGrace || config.timeoutMs < SESSION_TIMEOUT_MS_DEFAULT;
-}
-
-/**
  * A session whose open request got no response. It may still be opened, and a retry with the same
  * secret returns it.
  */
@@ -280,6 +271,8 @@ export class SessionManager {
   readonly #label: string;
   readonly #entropy: Entropy;
   readonly state = new ObservableValue<SessionState>('SUSPENDED');
+  /** True while a session of registrations is past the time at which any other would be LOST. */
+  readonly mayHaveExpired = new ObservableValue(false);
   /**
    * The session secret. It is generated on first use, because most clients never open their lazy
    * session.
@@ -395,7 +388,12 @@ export class SessionManager {
       this.#handshakeSentAtMs,
     );
     this.#tracker.onAttached(this.#handshakeSentAtMs, nowMs);
-    this.state.set(this.#tracker.state);
+    this.#publishState(this.#tracker, nowMs);
+  }
+
+  #publishState(tracker: SessionStateTracker, nowMs: number): void {
+    this.state.set(tracker.state);
+    this.mayHaveExpired.set(tracker.mayHaveExpired(nowMs));
   }
 
   /** Records a rejected handshake and returns the number of earlier consecutive rejections. */
@@ -430,7 +428,7 @@ export class SessionManager {
 
   onTouchAcked(touchNumber: number, nowMs: number): void {
     this.#tracker?.onTouchAcked(touchNumber, nowMs);
-    if (this.#tracker !== undefined) this.state.set(this.#tracker.state);
+    if (this.#tracker !== undefined) this.#publishState(this.#tracker, nowMs);
   }
 
   /** Updates the state from the clock. Returns true if the session has just expired locally. */
@@ -438,7 +436,7 @@ export class SessionManager {
     const previousState = this.#tracker?.state;
     if (this.#tracker === undefined || previousState === 'LOST') return false;
     const currentState = this.#tracker.tick(nowMs);
-    if (currentState !== 'LOST') this.state.set(currentState);
+    if (currentState !== 'LOST') this.#publishState(this.#tracker, nowMs);
     return currentState === 'LOST';
   }
 
@@ -446,9 +444,8 @@ export class SessionManager {
     return (this.isAttached ? this.#tracker?.touchDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Time at which the member must be probed because a heartbeat is still unacknowledged. */
-  get probeDueMs(): number {
-    return (this.isAttached ? this.#tracker?.probeDueMs : undefined) ?? Number.POSITIVE_INFINITY;
+  get hasPendingTouch(): boolean {
+    return this.isAttached && this.#tracker?.hasPendingTouch === true;
   }
 
   /** Returns the next time at which the session's state can change through the clock alone. */

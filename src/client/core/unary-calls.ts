@@ -13,13 +13,7 @@ import { services } from '../../rpc/service-definitions.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';
-import {
-  abortedError,
-  clientClosedError,
-  connectionLostError,
-  unreachableError,
-  withOutcome,
-} from './operation.js';
+import { abortedError, clientClosedError, unreachableError, withOutcome } from './operation.js';
 import type { SessionStreamDeps } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
 import {
@@ -179,6 +173,7 @@ class RetryingUnaryCall<Request, Response> {
     for (let failures = 0; ; failures++) {
       const channel = await this.#waitForChannel();
       const { clusterEpoch } = clientState.cluster;
+      const sentAtMs = time.nowMs();
       try {
         const result = await this.#sendOnChannel(channel, clusterEpoch);
         if (clientState.recordResponse(channel) || this.#call.kind !== 'read') return result;
@@ -194,7 +189,7 @@ class RetryingUnaryCall<Request, Response> {
         if (isRollcallError(error, 'WRONG_CLUSTER'))
           clientState.handleWrongCluster(channel, clusterEpoch);
         else if (!this.#canRetry(error)) throw error;
-        else if (FAILOVER_CODES.includes(error.code)) {
+        else if (this.#shouldFailOver(error, channel, sentAtMs)) {
           clientState.abandon(channel, error);
           // One member may accept a CA or token that another does not know yet, so try each, but
           // fail as soon as all have rejected it.
@@ -243,6 +238,12 @@ class RetryingUnaryCall<Request, Response> {
     return isRollcallError(error) ? withOutcome(error, this.outcome) : error;
   }
 
+  /** A member that timed out is only busy if it has sent anything else in the meantime. */
+  #shouldFailOver({ code }: RollcallError, channel: Channel, sentAtMs: number): boolean {
+    if (code === 'TIMEOUT') return !this.#options.clientState.hasRespondedSince(channel, sentAtMs);
+    return FAILOVER_CODES.includes(code);
+  }
+
   #canRetry(error: unknown): error is RollcallError {
     if (!isRollcallError(error) || this.#deadline.limit.aborted) return false;
     const isSafe = this.#call.kind !== 'once' || error.outcome === 'not-applied';
@@ -259,7 +260,7 @@ class RetryingUnaryCall<Request, Response> {
       if (failFast && clientState.haveAllEndpointsFailed)
         throw unreachableError(this.outcome, clientState.lastError);
       if (typeof channel === 'number') await sleep(time, channel, this.#deadline.limit);
-      else await this.#waitForClusterCheck(channel);
+      else await this.#waitForClusterCheck();
       if (this.#deadline.limit.aborted) throw unreachableError(this.outcome, clientState.lastError);
     }
   }
@@ -268,29 +269,19 @@ class RetryingUnaryCall<Request, Response> {
    * Waits until the endpoints are verified to belong to one cluster, or until the channel is
    * abandoned or the deadline expires.
    */
-  async #waitForClusterCheck(channel: Channel): Promise<void> {
-    const { clientState, time } = this.#options;
+  async #waitForClusterCheck(): Promise<void> {
+    const { clientState } = this.#options;
     const { limit: deadlineSignal } = this.#deadline;
-    // Enforce the connect timeout here. The first two dialed members may both hang, and nothing
-    // else detects that while no call can be sent.
-    const cancelConnectTimer = time.after(clientState.connectTimeoutMs, () => {
-      if (!channel.isConnected)
-        clientState.abandon(
-          channel,
-          connectionLostError(channel.endpoint, 'timed out while connecting'),
-        );
-    });
     let listenerRemovers: (() => void)[] = [];
     await new Promise<void>((resolve, reject) => {
       listenerRemovers = [
-        clientState.onAbandon(() => resolve()),
+        clientState.listen({ onAbandoned: () => resolve() }),
         onAbort(deadlineSignal, () => resolve()),
       ];
       clientState.onceClusterVerified((error) =>
         error === undefined ? resolve() : reject(this.#withCallOutcome(error)),
       );
     }).finally(() => {
-      cancelConnectTimer();
       for (const removeListener of listenerRemovers) removeListener();
     });
   }

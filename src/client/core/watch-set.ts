@@ -18,7 +18,6 @@ import {
   getWatchRevision,
   type ObservedRevision,
   type OperationMessage,
-  PROBE_REQUEST,
 } from './operation.js';
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
 import type { StreamActivity } from './session-stream.js';
@@ -62,16 +61,6 @@ export class WatchSet implements WatchConnection {
    * member.
    */
   readonly #unconfirmedIds = new Set<number>();
-  /**
-   * True if another request must be sent so that its response confirms that the member received a
-   * new watch. A watch without an initial snapshot gets no response of its own.
-   */
-  #needsBarrier = false;
-  /**
-   * IDs of requests that were sent after new watches. A response to one of them proves that the
-   * member has started those watches.
-   */
-  readonly #barrierIds = new Set<number>();
   /** The error that permanently ended all watches, if any. */
   #fatalError: RollcallError | undefined;
 
@@ -87,6 +76,11 @@ export class WatchSet implements WatchConnection {
     return this.#pending.size + this.#backingOff.size + this.#running.size;
   }
 
+  /** True if a watch request has no response yet. */
+  get isStarting(): boolean {
+    return this.#unconfirmedIds.size > 0;
+  }
+
   get hasUnsent(): boolean {
     return this.#pending.size > 0 || this.#idsToUnwatch.length > 0;
   }
@@ -99,7 +93,7 @@ export class WatchSet implements WatchConnection {
     const fatalError = this.#fatalError;
     if (fatalError !== undefined) return realTimers.queueMicrotask(() => watch.fail(fatalError));
     const { time, activity, onChanged } = this.#options;
-    if (this.size === 0) activity.confirmedAtMs = time.nowMs();
+    if (this.size === 0) activity.onFirstWatch(time.nowMs());
     this.#pending.add(watch);
     onChanged();
   }
@@ -139,25 +133,12 @@ export class WatchSet implements WatchConnection {
     return messages;
   }
 
-  /**
-   * Returns the calls to send after new watches. If there are no calls, adds a cheap read when
-   * needed, so that its response confirms that the member has started the watches.
-   */
-  withBarrier(calls: OperationMessage[], takeId: () => number): OperationMessage[] {
-    if (!this.#needsBarrier) return calls;
-    this.#needsBarrier = false;
-    const messages = calls.length > 0 ? calls : [{ ...createEnvelope(takeId()), ...PROBE_REQUEST }];
-    this.#barrierIds.add(messages.at(-1)!.id);
-    return messages;
-  }
-
   #startOnStream(watch: TreeWatch, id: number): OperationMessage {
     this.#pending.delete(watch);
     this.#running.set(id, watch);
     this.#ids.set(watch, id);
     this.#unconfirmedIds.add(id);
     const message = watch.assembler.start();
-    this.#needsBarrier ||= message.snapshot !== true;
     return { ...createEnvelope(id), watch: message, watchFilter: toFilterMessage(watch.filter) };
   }
 
@@ -243,16 +224,9 @@ export class WatchSet implements WatchConnection {
     return this.#backingOff.get(watch)?.mustPrecedeCalls === true && !isOvertakeLimitReached;
   }
 
-  /**
-   * Records a response. A member processes requests in order, so a success confirms all earlier
-   * watches. A rejection does not, because it can be sent out of order.
-   */
-  onResponse(id: number, isRejected: boolean): void {
-    if (!this.#barrierIds.delete(id)) return;
-    if (isRejected) this.#needsBarrier = true;
-    else
-      for (const watchId of this.#unconfirmedIds)
-        if (watchId < id) this.#unconfirmedIds.delete(watchId);
+  /** Records a response. That to a watch request precedes the watch's events and bookmarks. */
+  onResponse(id: number): void {
+    this.#unconfirmedIds.delete(id);
   }
 
   confirm(revision: number): void {
@@ -280,8 +254,6 @@ export class WatchSet implements WatchConnection {
     for (const watch of this.#running.values()) this.#pending.add(watch);
     this.#running.clear();
     this.#unconfirmedIds.clear();
-    this.#barrierIds.clear();
-    this.#needsBarrier = false;
     this.#ids.clear();
     this.#overtakeCounts.clear();
     this.#idsToUnwatch = [];
@@ -329,7 +301,7 @@ export class WatchSet implements WatchConnection {
    */
   #recordRevision(revision: number, isConfirmed: boolean): void {
     const { activity, seen } = this.#options;
-    if (isConfirmed) activity.confirmedAtMs = activity.lastFrameAtMs;
+    if (isConfirmed) activity.onConfirmed();
     if (revision > seen.revision) seen.revision = revision;
   }
 

@@ -492,8 +492,10 @@ export class ServiceRegistration implements api.Registration {
   #startMonitoring(): void {
     this.#stopListening();
     const connection = this.#connection;
+    const { state, mayHaveExpired } = connection.sessionManager;
+    const onSessionState = (): void => this.#onSessionState();
     if (!this.#claim.options.static)
-      this.#listeners.push(connection.sessionManager.state.listen(() => this.#onSessionState()));
+      this.#listeners.push(state.listen(onSessionState), mayHaveExpired.listen(onSessionState));
     if (this.#detectedAddress !== undefined)
       this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
     const registerResult = { ...this.#registered!, clusterEpoch: this.#clusterEpoch };
@@ -559,10 +561,17 @@ export class ServiceRegistration implements api.Registration {
 
   #onSessionState(): void {
     if (this.#isEnded) return;
-    const state = this.#connection.sessionManager.state.value;
-    if (state === 'CONNECTED') this.#states.set('REGISTERED');
-    else if (state === 'SUSPENDED') this.#states.set('SUSPENDED');
-    else this.#scheduleReregister();
+    const { state, mayHaveExpired } = this.#connection.sessionManager;
+    if (state.value === 'LOST' || state.value === 'CLOSED') return this.#scheduleReregister();
+    const wasUnconfirmed = this.state === 'REGISTERING';
+    if (mayHaveExpired.value) {
+      const fields = { service: this.service, id: this.id };
+      if (!wasUnconfirmed)
+        this.#deps.log.warn(fields, 'registration may have expired; still reconnecting');
+      return this.#states.set('REGISTERING');
+    }
+    this.#states.set(state.value === 'CONNECTED' ? 'REGISTERED' : 'SUSPENDED');
+    if (wasUnconfirmed) void this.#writeLateChanges();
   }
 
   /**

@@ -4,7 +4,7 @@ import { Connection, type ConnectionOptions } from '../../../src/client/core/con
 import { Endpoints } from '../../../src/client/core/endpoints.js';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
-import { DialCounter, MemberConnections } from '../../../src/client/core/member-connections.js';
+import { MemberConnections } from '../../../src/client/core/member-connections.js';
 import { TreeCalls } from '../../../src/client/core/node-operations.js';
 import { NO_ROOT, type PathPrefix } from '../../../src/client/core/operation.js';
 import type { ClientLogger } from '../../../src/client/index.js';
@@ -20,7 +20,6 @@ interface SetupOptions
   extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' | 'timeoutMs'>> {
   readonly endpoints?: readonly string[];
   readonly root?: PathPrefix;
-  readonly dials?: DialCounter;
   readonly log?: ClientLogger;
   readonly learnMembers?: boolean;
   readonly random?: Random;
@@ -29,7 +28,6 @@ interface SetupOptions
 export function setUp({
   endpoints = [A, B],
   root = NO_ROOT,
-  dials = new DialCounter(),
   log = NOOP_LOGGER,
   learnMembers = false,
   random = firstChoice,
@@ -44,7 +42,6 @@ export function setUp({
     random,
     learnMembers,
     log,
-    dials,
   });
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: true };
   const connection = new Connection({

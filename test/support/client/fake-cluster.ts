@@ -33,7 +33,9 @@ export type Operation = Partial<wire.StreamOperation> & {
   readonly id: number;
   readonly seq: number;
 };
-type Frame = Partial<Pick<wire.StreamRequest, 'ackedSeq' | 'touch' | 'bookmarkOnTouch'>> & {
+type Frame = Partial<
+  Pick<wire.StreamRequest, 'ackedSeq' | 'touch' | 'bookmarkOnTouch' | 'leaving'>
+> & {
   operations?: readonly Operation[];
 };
 type Item = Partial<Record<keyof wire.StreamItem, unknown>>;
@@ -109,6 +111,8 @@ export class FakeMember {
   hasNoLeader = false;
   /** If set, opening or attaching a session fails with this error code. */
   sessionErrorCode: string | undefined;
+  /** If true, a hung member's host does not complete TCP handshakes either. */
+  dropsPackets = false;
   #isHung = false;
   /**
    * If set, the stream breaks after the member has processed an operation on this path. `*` matches
@@ -186,6 +190,7 @@ class FakeChannel implements Channel {
   readonly member: FakeMember;
   #watcher: ConnectionWatcher | undefined;
   #isClosed = false;
+  isReached = false;
   isConnected = false;
 
   constructor(member: FakeMember) {
@@ -197,6 +202,7 @@ class FakeChannel implements Channel {
     this.#watcher = watcher;
     queueMicrotask(() => {
       if (this.#isClosed) return;
+      this.isReached = !this.member.isDown && !this.member.dropsPackets;
       if (this.member.isHung) this.member.resumeCallbacks.push(() => this.connect(watcher));
       else if (this.member.isDown) this.fail();
       else {
@@ -389,14 +395,15 @@ class FakeStream implements ChannelStream {
     if (watchErrorCode !== undefined)
       return [{ response: { id, error: errorDetail(watchErrorCode) } }];
     this.#watches.set(id, path);
-    if (afterRevision === cluster.revision) return [];
+    const started = { response: { id, done: cluster.revision } };
+    if (afterRevision === cluster.revision) return [started];
     const childPaths = [...cluster.nodes.keys()].filter((childPath) =>
       childPath.startsWith(`${path}/`),
     );
     const nodes = childPaths.map((childPath) => ({ node: cluster.nodeMessage(childPath) }));
     const marked = afterRevision !== undefined;
     const snapshot = { nodes, revision: cluster.revision, complete: true, resync: marked };
-    return [{ watch: { id, response: { snapshot } } }];
+    return [started, { watch: { id, response: { snapshot } } }];
   }
 
   #get(path: string): Partial<wire.GetResponse> {

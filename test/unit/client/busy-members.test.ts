@@ -13,9 +13,9 @@ function getConnectionCounts(cluster: FakeCluster): number[] {
   return [...cluster.members.values()].map((member) => member.connections);
 }
 
-function reportStale(cluster: FakeCluster): void {
+function reportStale(cluster: FakeCluster, clusterWide: boolean): void {
   for (const { streams } of cluster.members.values())
-    for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600 } }]);
+    for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600, clusterWide } }]);
 }
 
 describe('staying with a busy member', () => {
@@ -25,7 +25,7 @@ describe('staying with a busy member', () => {
     for (const member of cluster.members.values()) member.isHung = true;
     const pendingWrite = tree.set('/x', 'second');
     await time.advance(2_000);
-    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 2], A]);
     for (const member of cluster.members.values()) member.isHung = false;
     await time.advance(10);
     await pendingWrite;
@@ -35,16 +35,15 @@ describe('staying with a busy member', () => {
   test('a client does not switch members when its own stalls for about as long as the other member takes to respond', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    const status = { hasQuorum: true, disk: 'ok', corrupt: false };
-    const respondLate = () => new Promise((resolve) => time.after(400, () => resolve(status)));
-    cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, respondLate);
+    cluster.member(B).isHung = true;
     cluster.member(A).isHung = true;
     const pendingWrite = tree.set('/x', 'second');
     await time.advance(1_100);
+    cluster.member(B).isHung = false;
     cluster.member(A).isHung = false;
     await time.advance(10);
     await pendingWrite;
-    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    expect([cluster.member(B).channels.size, cluster.activeMember!.endpoint]).toEqual([0, A]);
   });
 
   test('a client stays with a member that repeatedly stalls for a short time', async () => {
@@ -65,21 +64,22 @@ describe('staying with a busy member', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.hasNoLeader = true;
-    reportStale(cluster);
+    reportStale(cluster, true);
     const pendingRead = tree.get('/x', { timeoutMs: 60_000 });
     for (let i = 0; i < 40; i++) {
-      reportStale(cluster);
+      reportStale(cluster, true);
       await time.advance(250);
     }
     expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
     cluster.member(B).hasNoLeader = false;
-    await time.advance(10_000);
+    reportStale(cluster, false);
+    await time.advance(1_000);
     await pendingRead;
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 });
 
-test('a client does not switch members when its own has no leader for about as long as the other member takes to respond', async () => {
+test('a client does not switch members when its own regains its leader before the other member has responded', async () => {
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const status = { hasQuorum: true, disk: 'ok', corrupt: false };
@@ -87,26 +87,24 @@ test('a client does not switch members when its own has no leader for about as l
   cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, respondLate);
   const [stream] = cluster.member(A).streams;
   stream!.deliver([{ stale: { ageMs: 1_600 } }]);
-  await time.advance(1_500);
+  await time.advance(1_200);
   stream!.deliver([{ live: 20 }]);
   await time.advance(3_000);
-  expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+  expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 2], A]);
 });
 
-describe('replacing the spare connection', () => {
-  test('a client opens a new spare connection only after a delay when a member crashes, to avoid a thundering herd', async () => {
+describe('after a member has crashed', () => {
+  test('a client opens exactly one new connection', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
     tree.watch('/');
     await time.advance(10);
     expect(getConnectionCounts(cluster)).toEqual([1, 1, 0]);
     cluster.member(A).crash();
     await time.advance(4_000);
-    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1, 0], B]);
-    await time.advance(6_000);
-    expect(getConnectionCounts(cluster)[2]).toBe(1);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 2, 0], B]);
   });
 
-  test('a client opens a new spare connection promptly when its current member stops responding', async () => {
+  test('a client moves again promptly when its next member stops responding', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).crash();
@@ -126,7 +124,7 @@ test('a watching client fails over from a hung member even if the next member is
   await time.advance(10);
   expect(cluster.activeMember!.endpoint).toBe(A);
   cluster.member(A).isHung = true;
-  await time.advance(6_000);
+  await time.advance(8_000);
   expect(cluster.member(C).streams.size).toBe(1);
   await watch.close();
 });

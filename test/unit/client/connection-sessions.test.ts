@@ -83,10 +83,10 @@ describe('an explicit session', () => {
   test('a session survives its own delayed reconnect requests, but is LOST when another process keeps taking it over', async () => {
     const { cluster, time, connection, tree } = setUp({ session, endpoints: [A] });
     const members = [...cluster.members.values()];
-    for (const member of members) member.isHung = true;
+    for (const member of members) member.hasNoLeader = true;
     await time.advance(12_000);
-    for (const member of members) member.isHung = false;
-    await time.advance(3_000);
+    for (const member of members) member.hasNoLeader = false;
+    await time.advance(6_000);
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
     const [openSession] = cluster.sessions.values();
     for (let lateAttach = 0; lateAttach < 2; lateAttach++) {
@@ -206,12 +206,12 @@ describe('a watch', () => {
     expect(observed).toEqual(['snapshot /s/a', '/s/b', '/s/c']);
   });
 
-  test('an idle watch detects a hung member and fails over', async () => {
+  test('an idle watch detects a hung member and fails over within 5 s', async () => {
     const { cluster, time, tree } = setUp();
     const watch = tree.watch('/s', { scope: 'children' });
     await time.advance(10);
     cluster.member(A).isHung = true;
-    await time.advance(2_000);
+    await time.advance(4_200);
     expect(cluster.activeMember!.endpoint).toBe(B);
     await watch.close();
   });

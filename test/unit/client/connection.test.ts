@@ -3,7 +3,6 @@
  * how often a write is applied, and which errors callers see.
  */
 import { describe, expect, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
 import {
   A,
   B,
@@ -113,34 +112,18 @@ describe('calls', () => {
 });
 
 describe('rebalancing to a restarted member', () => {
-  const statusWithClients = (clients: number) => () => ({
-    clients,
-    hasQuorum: true,
-    disk: 'ok',
-    corrupt: false,
-  });
-  const STATUS = services.Cluster.Status.path;
-
   test('a client moves to a restarted member with far fewer clients, without losing writes or reporting a disconnect', async () => {
     const { cluster, time, links, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(A).unaryHandlers.set(STATUS, statusWithClients(100));
-    cluster.member(B).unaryHandlers.set(STATUS, statusWithClients(0));
-    cluster.member(B).crash();
-    await time.advance(1_000);
-    cluster.member(B).isDown = false;
     const states: string[] = [];
     links.state.listen(() => states.push(links.state.value));
     const sets: Promise<unknown>[] = [];
-    let oldMemberStreams: number | undefined;
     for (let i = 0; i < 100; i++) {
       sets.push(tree.set('/x', `${i}`));
+      if (i === 50) for (const stream of cluster.member(A).streams) stream.deliver([{ moveTo: B }]);
       await time.advance(100);
-      if (cluster.member(B).streams.size > 0) oldMemberStreams ??= cluster.member(A).streams.size;
     }
-    // The old stream stays open until the new one exists, so the session is never without a stream.
-    expect(oldMemberStreams).toBe(1);
-    await time.advance(5_000);
+    expect(cluster.member(A).frames.at(-1)).toEqual({ leaving: true });
     expect(cluster.member(A).streams.size).toBe(0);
     await Promise.all(sets);
     expect(cluster.activeMember!.endpoint).toBe(B);
@@ -150,7 +133,7 @@ describe('rebalancing to a restarted member', () => {
 });
 
 describe('failover from an unavailable member', () => {
-  test('a client fails over to its spare connection, and every write is applied once, in order', async () => {
+  test('a client fails over to another member, and every write is applied once, in order', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;

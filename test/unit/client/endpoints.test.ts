@@ -29,14 +29,14 @@ describe('choosing a member', () => {
     expect(endpoints.choose(1_000)!.endpoint).toBe('a:1');
   });
 
-  test("a member that failed a while ago is eligible for the client's backup connection, but not for its primary one", () => {
-    const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], minRandom);
+  test('an outage does not make a client switch to a cluster at the endpoint of a removed member', () => {
+    const endpoints = new Endpoints(['a:1', 'b:1'], minRandom);
+    const ours = initialEpoch(asClusterId('ours'));
+    endpoints.updateDiscovered(['a:1', 'b:1']);
     endpoints.recordFailure('a:1', 0);
-    expect(endpoints.chooseStandby('b:1', 2_900)!.endpoint).toBe('c:1');
-    expect(endpoints.chooseStandby('b:1', 3_000)!.endpoint).toBe('a:1');
-    expect(endpoints.choose(3_000)!.endpoint).toBe('b:1');
-    endpoints.recordFailure('a:1', 3_000);
-    expect(endpoints.chooseStandby('b:1', 3_100)!.endpoint).toBe('c:1');
+    expect(endpoints.isEpochGone(ours, 'b:1', 20_000)).toBe(true);
+    endpoints.updateDiscovered(['a:1']);
+    expect(endpoints.isEpochGone(ours, 'b:1', 20_000)).toBe(false);
   });
 
   test('when all members have failed, a client waits for the one whose backoff ends first', () => {
@@ -54,9 +54,9 @@ describe('choosing a member', () => {
     endpoints.recordEpoch('a:1', initialEpoch(asClusterId('other')));
     endpoints.markForeign(initialEpoch(asClusterId('ours')));
     endpoints.recordFailure('a:1', 0);
-    expect(endpoints.chooseStandby('b:1', 0)!.waitMs).toBeGreaterThan(10_000);
+    expect(endpoints.choose(0, 'b:1')!.waitMs).toBeGreaterThan(10_000);
     endpoints.clearEpochs();
-    expect(endpoints.chooseStandby('b:1', 0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
+    expect(endpoints.choose(0, 'b:1')).toEqual({ endpoint: 'a:1', waitMs: 0 });
   });
 
   test('the reconnect backoff doubles after each failure up to two seconds, and resets on success', () => {
@@ -70,8 +70,8 @@ describe('choosing a member', () => {
     expect(endpoints.choose(0)!.waitMs).toBe(0);
   });
 
-  test('no member is chosen for a backup connection when the only member is already in use', () => {
-    expect(new Endpoints(['a:1'], minRandom).chooseStandby('a:1', 0)).toBeUndefined();
+  test('no member is chosen as an alternative when the only member is already in use', () => {
+    expect(new Endpoints(['a:1'], minRandom).choose(0, 'a:1')).toBeUndefined();
   });
 });
 
@@ -88,7 +88,7 @@ describe('learning members', () => {
     endpoints.updateDiscovered(['b:1']);
     endpoints.recordFailure('b:1', 0);
     endpoints.updateDiscovered(['b:1', 'a:1']);
-    expect(endpoints.chooseStandby('a:1', 0)!.waitMs).toBe(50);
+    expect(endpoints.choose(0, 'a:1')!.waitMs).toBe(50);
   });
 
   test('a client remembers at most 64 endpoints', () => {

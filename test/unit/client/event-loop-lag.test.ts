@@ -1,10 +1,5 @@
-/**
- * Checks that a client process with event loop lag prioritizes its sessions and defers work that
- * can wait.
- */
+/** Checks that a client process with event loop lag still fails over, but only when it must. */
 import { expect, test } from 'vitest';
-import type { Channel } from '../../../src/client/core/channel.js';
-import { connectionLostError } from '../../../src/client/core/operation.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import type { FakeMember } from '../../support/client/fake-cluster.js';
 import type { TestTime } from '../../support/client/test-time.js';
@@ -17,44 +12,15 @@ async function simulateEventLoopLag(time: TestTime, ms: number): Promise<void> {
   for (let passedMs = 0; passedMs < ms; passedMs += STALL_MS) await time.stall(STALL_MS);
 }
 
-/**
- * Creates a client that has a session and has just lost its spare connection (a second connection,
- * to another member, kept for failover).
- */
-async function setUpWithoutSpare() {
+async function setUpSession() {
   const fixture = setUp({ session: SESSION });
   await fixture.time.advance(11_000);
-  expect([fixture.cluster.activeMember?.endpoint, fixture.links.standby?.endpoint]).toEqual([A, B]);
-  fixture.links.discardStandby('is gone');
+  expect(fixture.cluster.activeMember?.endpoint).toBe(A);
   return fixture;
 }
 
-test('a client defers opening a spare connection while its event loop lags, and opens it afterwards', async () => {
-  const { time, links, connection } = await setUpWithoutSpare();
-  await simulateEventLoopLag(time, 30_000);
-  expect([links.standby, connection.sessionManager.state.value]).toEqual([undefined, 'CONNECTED']);
-  await time.advance(10_000);
-  expect(links.standby?.endpoint).toBe(B);
-});
-
-test('a client with event loop lag defers opening a backup connection, even if one became due while it switched members', async () => {
-  const { cluster, time, links } = setUp();
-  const first = links.getActiveChannel() as Channel;
-  await time.advance(11_000);
-  links.abandon(first, connectionLostError(A, 'is gone'));
-  const second = links.getActiveChannel() as Channel;
-  expect(second.endpoint).toBe(B);
-  const initialCount = cluster.member(A).connections;
-  // The new member's first response is processed late, before any timer fires.
-  const stalled = time.stall(6_000);
-  links.recordResponse(second);
-  await time.stall(STALL_MS);
-  await stalled;
-  expect(cluster.member(A).connections).toBe(initialCount);
-});
-
 test('a client with constant event loop lag still switches away from a member that has no leader', async () => {
-  const { cluster, time, links, tree } = await setUpWithoutSpare();
+  const { cluster, time, links, tree } = await setUpSession();
   cluster.member(A).hasNoLeader = true;
   const read = tree.get('/');
   await simulateEventLoopLag(time, 4_500);
@@ -64,7 +30,7 @@ test('a client with constant event loop lag still switches away from a member th
 
 /**
  * Simulates a member that is partitioned from the leader: it reports once that its data is stale
- * and stops confirming session keepalives (touches), but still responds to liveness probes.
+ * and stops confirming session keepalives (touches), but still responds to reads.
  */
 function partitionFromLeader({ streams }: FakeMember): void {
   for (const stream of streams) {
@@ -74,10 +40,9 @@ function partitionFromLeader({ streams }: FakeMember): void {
   }
 }
 
-test('an idle client with a session and no spare connection switches away from a partitioned member', async () => {
-  const { cluster, time, links, connection } = await setUpWithoutSpare();
+test('an idle client with a session and event loop lag switches away from a partitioned member', async () => {
+  const { cluster, time, connection } = await setUpSession();
   await simulateEventLoopLag(time, 15_000);
-  expect(links.standby).toBeUndefined();
   partitionFromLeader(cluster.member(A));
   await simulateEventLoopLag(time, 12_000);
   expect([cluster.activeMember?.endpoint, connection.sessionManager.state.value]).toEqual([
@@ -100,20 +65,11 @@ test('an idle client with a session switches away from a partitioned member once
   ]);
 });
 
-test('a client with constant event loop lag eventually opens its spare connection', async () => {
-  const { time, links } = await setUpWithoutSpare();
-  await simulateEventLoopLag(time, 130_000);
-  expect(links.standby?.endpoint).toBe(B);
-});
-
-test('after an event loop stall, a client reads pending responses before it probes its member', async () => {
-  const { cluster, time, tree } = setUp({ endpoints: [A] });
-  const member = cluster.member(A);
+test('after an event loop stall, a client reads pending bookmarks before it dials another member', async () => {
+  const { cluster, time, tree } = setUp();
   tree.watch('/');
   await time.advance(100);
-  const initialCount = member.frames.length;
-  await time.stall(1_500);
-  expect(member.frames.length).toBe(initialCount);
-  await time.advance(100);
-  expect(member.frames.length).toBe(initialCount + 1);
+  const initialCount = cluster.member(B).connections;
+  await time.stall(10_000);
+  expect(cluster.member(B).connections).toBe(initialCount);
 });

@@ -209,8 +209,9 @@ describe('a client whose endpoints belong to two clusters', () => {
     const { tree, cluster, time, links, warnings } = fixture;
     await tree.set('/s/a', 'x');
     cluster.member(B).history = OTHER_EPOCH;
-    for (const channel of [...cluster.member(B).channels]) channel.fail();
-    await time.advance(15_000);
+    // The client meets the other cluster when it reconnects.
+    for (const channel of [...cluster.member(A).channels]) channel.fail();
+    await Promise.all([tree.get('/s/a'), time.advance(15_000)]);
     cluster.member(A).crash();
     await time.advance(20_000);
     expect(links.cluster.clusterEpoch).toBe('ours.1');
@@ -266,7 +267,6 @@ describe('a client whose endpoints belong to two clusters', () => {
     expect(events.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
     expect(warnings()).toMatchInlineSnapshot(`
       [
-        "ignoring an endpoint that belongs to a different cluster or an older cluster epoch",
         "the cluster was replaced by a different one; reloading all data and re-registering",
       ]
     `);

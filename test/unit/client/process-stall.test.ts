@@ -24,7 +24,6 @@ test('a cached instance list reads as STALE immediately after a long process sta
   let lastId = 0;
   const [startMessage] = watches.takeMessages(() => ++lastId);
   watches.receive(startMessage!.id, snapshot(5, nodes('ab')));
-  watches.onResponse(startMessage!.id + 1, false);
   watches.confirm(5);
   expect([serviceCache.state, serviceCache.ageMs]).toEqual(['LIVE', 0]);
   void time.stall(CONFIRMATION_MS_MAX);

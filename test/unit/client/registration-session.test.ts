@@ -72,15 +72,18 @@ describe('heartbeats', () => {
     expect(state.value).toBe('CONNECTED');
   });
 
-  test('a session of registrations that cannot reconnect is SUSPENDED within its grace period, and LOST within its timeout (S13)', async () => {
-    const { time, members, state } = await setUpSession();
+  test('a session of registrations that cannot reconnect is SUSPENDED within its grace period, and reports within its timeout that it may have expired (S13)', async () => {
+    const { connection, time, members, state } = await setUpSession();
     for (const member of members) member.crash();
     await time.advance(1_800);
     expect(state.value).toBe('CONNECTED');
     await time.advance(150);
     expect(state.value).toBe('SUSPENDED');
     await time.advance(7_600);
-    expect(state.value).toBe('LOST');
+    expect([state.value, connection.sessionManager.mayHaveExpired.value]).toEqual([
+      'SUSPENDED',
+      true,
+    ]);
   });
 
   test('a session of registrations leaves a member that hangs right after a heartbeat within half its timeout', async () => {
@@ -130,39 +133,21 @@ describe('failover with the longest random delays', () => {
   );
 });
 
-describe('the standby connection', () => {
-  test('a client that only registers has one connection', async () => {
-    const { time, countConnections } = await setUpSession();
+test.each([true, false])(
+  'a client has one connection (only registrations: %s)',
+  async (isForRegistrations) => {
+    const { time, countConnections } = await setUpSession({ isForRegistrations });
     await time.advance(15_000);
     expect(countConnections()).toBe(1);
-  });
+  },
+);
 
-  test.each([
-    ['a short timeout', { timeoutMs: 5_000 }],
-    ['a short grace period', { graceMs: 1_000 }],
-    ['nodes other than instances', { isForRegistrations: false }],
-  ])('a client keeps a standby for a session with %s', async (_, config) => {
-    const { time, countConnections } = await setUpSession(config);
-    await time.advance(60_000);
-    expect(countConnections()).toBe(2);
-  });
-
-  test('a client that only registers has a standby for a while after a failover, so that it can rebalance', async () => {
-    const { time, cluster, state, countConnections } = await setUpSession();
-    await time.advance(15_000);
-    const member = cluster.activeMember!;
-    member.crash();
-    await time.advance(10);
-    expect([cluster.activeMember === member, state.value]).toEqual([false, 'CONNECTED']);
-    member.isDown = false;
-    // The members first accept the other clients of the crashed one.
-    await time.advance(9_900);
-    expect(countConnections()).toBe(1);
-    await time.advance(15_000);
-    expect(countConnections()).toBe(2);
-    await time.advance(10_000);
-    expect(countConnections()).toBe(1);
-  });
+test('a client reattaches with one frame, and informs the member that it leaves, so that no grace period starts', async () => {
+  const { time, cluster } = await setUpSession();
+  cluster.member(A).isHung = true;
+  await time.advance(5_000);
+  expect(cluster.member(A).frames.at(-1)).toEqual({ leaving: true });
+  expect(cluster.member(B).frames).toMatchObject([{ operations: [{ watch: {} }, { attach: {} }] }]);
 });
 
 describe('failover to members with a long accept queue', () => {

@@ -134,13 +134,13 @@ describe('an abandoned registration', () => {
 
 test('repeated registration attempts against an unresponsive member request only one session', async () => {
   const { cluster, time, register } = setUpPool();
-  cluster.member(A).isHung = true;
+  cluster.member(A).hasNoLeader = true;
   for (let attempt = 0; attempt < 4; attempt++) {
     const timedOutCall = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(1_200);
     expect((await timedOutCall).code).toBe('TIMEOUT');
   }
-  cluster.member(A).isHung = false;
+  cluster.member(A).hasNoLeader = false;
   const registration = register();
   await Promise.all([registration.start({}), time.advance(5_000)]);
   expect(registration.state).toBe('REGISTERED');
@@ -272,6 +272,21 @@ describe('updating a registration', () => {
   );
 });
 
+test('a registration reports by the deadline of S13 that it may be lost, and then resumes its session with the updates made meanwhile', async () => {
+  const { cluster, time, registration } = await setUpRegistered();
+  const { incarnation } = registration.instance;
+  cluster.member(A).crash();
+  await time.advance(9_500);
+  expect(registration.state).toBe('REGISTERING');
+  const update = captureError(registration.set({ weight: 7 }));
+  await time.advance(60_000);
+  expect((await update).outcome).toBe('unknown');
+  cluster.member(A).isDown = false;
+  await time.advance(2_000);
+  expect([registration.state, cluster.sessions.size]).toEqual(['REGISTERED', 1]);
+  expect(registration.instance).toMatchObject({ incarnation, weight: 7 });
+});
+
 describe.each(['refuses connections', 'drops packets'])('after a partition that %s', (kind) => {
   /** Returns the time from the end of the partition until the instance is registered again. */
   async function measureRecoveryMs(partitionMs: number, timeoutMs?: number): Promise<number> {
@@ -279,13 +294,15 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
     const members = [...cluster.members.values()];
     await Promise.all([register().start({}), time.advance(10)]);
     for (const member of members) {
-      if (kind === 'drops packets') member.isHung = true;
+      member.dropsPackets = kind === 'drops packets';
+      if (member.dropsPackets) member.isHung = true;
       else member.crash();
     }
     await time.advance(partitionMs);
     cluster.expireSessions();
     for (const member of members) {
       member.resumeCallbacks.length = 0;
+      member.dropsPackets = false;
       member.isHung = false;
       member.isDown = false;
     }

@@ -7,7 +7,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
-import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { resolveClientConfig } from '../../../src/client/options.js';
 import { A, captureError } from '../../support/client/connection-setup.js';
 import { FakeCluster, type FakeMember } from '../../support/client/fake-cluster.js';
@@ -21,7 +20,6 @@ function setUp() {
     open: cluster.open,
     time,
     entropy: systemEntropy,
-    dials: new DialCounter(),
     machine,
   };
   const client = new RollcallClient(

@@ -4,7 +4,6 @@
  * when it sent the bookmark.
  */
 import { expect, test } from 'vitest';
-import { PROBE_REQUEST } from '../../../src/client/core/operation.js';
 import { StreamActivity } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
@@ -24,10 +23,7 @@ function setUp() {
   });
   let lastId = 0;
   const takeId = (): number => ++lastId;
-  const send = () => {
-    const startMessage = watches.takeMessages(takeId);
-    return [...startMessage, ...watches.withBarrier([], takeId)];
-  };
+  const send = () => watches.takeMessages(takeId);
   return { watches, send };
 }
 
@@ -54,16 +50,14 @@ test('a progress notification (bookmark) sent before the member started a watch 
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('a resumed watch without events becomes live only after the member answers a read sent after it, which proves that the watch has started', () => {
+test('a resumed watch without events becomes live only after the member has responded to its request', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const messages = send();
-  expect(messages.map(({ watch: startMessage }) => startMessage?.path)).toEqual(['/n', undefined]);
-  expect(messages[1]).toMatchObject(PROBE_REQUEST);
-  watches.onResponse(messages[0]!.id, false);
+  expect(messages.map(({ watch: startMessage }) => startMessage?.path)).toEqual(['/n']);
   watches.confirm(9);
   expect(watch.isLive).toBe(false);
-  watches.onResponse(messages[1]!.id, false);
+  watches.onResponse(messages[0]!.id);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
@@ -76,41 +70,15 @@ test('the response to cancelling one watch is not taken as proof that the member
   send();
   void otherWatch.close();
   const unwatchMessage = send().find((message) => message.unwatch !== undefined)!;
-  watches.onResponse(unwatchMessage.id, false);
+  watches.onResponse(unwatchMessage.id);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
 
-test('if the read that checks whether a watch has started is rejected, the watch stays not live and another read is sent', () => {
+test('the response to a later request is not taken as proof that the watch has started', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
-  const [, probe] = send();
-  watches.onResponse(probe!.id, true);
+  watches.onResponse(send()[0]!.id + 1);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
-  const [secondProbe] = send();
-  expect(secondProbe).toMatchObject(PROBE_REQUEST);
-  watches.onResponse(secondProbe!.id, false);
-  watches.confirm(9);
-  expect([watch.revision, watch.isLive]).toEqual([9, true]);
-});
-
-test('the rejection of a request sent after a watch is not taken as proof that the watch has started', () => {
-  const { watches } = setUp();
-  const watch = new TreeWatch(watches, '/n', { from: 5 });
-  let lastId = 0;
-  const takeId = (): number => ++lastId;
-  watches.takeMessages(takeId);
-  const call = { id: takeId(), seq: 0, timeoutMs: 0, get: { path: 'no path' } };
-  expect(watches.withBarrier([call], takeId)).toEqual([call]);
-  watches.onResponse(call.id, true);
-  watches.confirm(9);
-  expect([watch.revision, watch.isLive]).toEqual([5, false]);
-  expect(watches.withBarrier([], takeId)).toMatchObject([PROBE_REQUEST]);
-});
-
-test('a watch that starts with a snapshot needs no extra read to confirm that it has started', () => {
-  const { watches, send } = setUp();
-  new TreeWatch(watches, '/n', {});
-  expect(send().map(({ get }) => get)).toEqual([undefined]);
 });

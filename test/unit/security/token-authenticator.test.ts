@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { SILENCE_MS_MAX } from '../../../src/client/core/session-stream.js';
+import { SILENCE_MS_MAX } from '../../../src/client/core/silence-detector.js';
 import { formatToken } from '../../../src/codec/api-token.js';
 import type { TokenRule } from '../../../src/model/access.js';
 import { RollcallError } from '../../../src/model/errors.js';

@@ -159,6 +159,11 @@ export class Link<E extends MemberSide> {
     world.schedule(out.delayMs(), () => memberListener.process.run(() => this.#endMember('peer')));
   }
 
+  /** True once the connection is in a listener's accept queue. */
+  get isReached(): boolean {
+    return this.#listener !== undefined;
+  }
+
   get isClosed(): boolean {
     return this.#isClientClosed || this.#isMemberClosed;
   }

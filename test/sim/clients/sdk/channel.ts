@@ -59,6 +59,10 @@ export class SimChannel implements Channel {
     });
   }
 
+  get isReached(): boolean {
+    return this.#link.isReached;
+  }
+
   get isConnected(): boolean {
     return this.#state === 'connected';
   }

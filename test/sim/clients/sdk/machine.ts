@@ -4,7 +4,6 @@
  */
 import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
-import { DialCounter } from '../../../../src/client/core/member-connections.js';
 import type { Client } from '../../../../src/client/index.js';
 import { resolveClientConfig } from '../../../../src/client/options.js';
 import type { Time } from '../../../../src/lib/environment.js';
@@ -180,7 +179,6 @@ export class Machine {
         time,
         random,
         entropy,
-        dials: new DialCounter(),
         machine: NO_NETWORK_INTERFACES,
       },
       config,
