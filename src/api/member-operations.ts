@@ -231,6 +231,7 @@ function toDiagnoseResponse(report: MemberDiagnostics): Outgoing<wire.DiagnoseRe
     loadAverage: load.average,
     processors: load.processors,
     eventLoopLagMs: load.eventLoopLagMs,
+    overloadedMs: load.overloadedMs,
     diskFreeBytes: disk.freeBytes,
     diskBytes: disk.totalBytes,
     writesMs: disk.writesMs,

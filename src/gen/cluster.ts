@@ -510,6 +510,8 @@ export interface DiagnoseResponse {
    * in use.
    */
   readonly certificateError: string;
+  /** Duration of the member's current overload. 0 if there is none, or it is under five seconds. */
+  readonly overloadedMs: number;
   /** Name of the oneof field that is set. */
   readonly openFilesKnown?: 'openFiles';
   /** Name of the oneof field that is set. */

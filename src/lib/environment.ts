@@ -103,6 +103,10 @@ export const LOG_EVENTS = {
     'Other users of the machine can read the data directory, because its file system does not support permissions.',
   'disk.low': 'The disk of the data directory is nearly full.',
   'disk.stalled': 'A write to the Raft log is taking too long. The member gives up leadership.',
+  'expiry.mass': 'The leader expired at least 100 sessions within ten seconds.',
+  'expiry.postponed':
+    'The leader has postponed expiry for five seconds, because a member is overloaded.',
+  'expiry.resumed': 'This member has not postponed expiry for 30 seconds.',
   'join.ambiguous':
     'Members of several clusters responded to a joining member. It waits until only one cluster remains.',
   'listener.insecure': 'Ports are exposed to a network without authentication or encryption.',
@@ -112,6 +116,8 @@ export const LOG_EVENTS = {
   'member.forced_exit': 'The member received a second stop signal and exited immediately.',
   'member.restarted': 'The member is restarting in the same process after it was fenced.',
   'member.superseded': 'The cluster was recovered without this member, which stops permanently.',
+  'overload.ended': 'This member has not been overloaded for 30 seconds.',
+  'overload.started': 'This member has been overloaded for five seconds.',
   'owner_token.write_failed':
     'The owner token could not be written to the data directory, so it is unavailable.',
   'peer.down': 'Another member has become unreachable.',

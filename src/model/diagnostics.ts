@@ -39,6 +39,8 @@ export interface MemberDiagnostics {
     readonly processors: number;
     /** The maximum event loop lag measured during the self-check, in milliseconds. */
     readonly eventLoopLagMs: number;
+    /** Duration of the current overload. 0 if there is none, or it is under five seconds. */
+    readonly overloadedMs: number;
   };
   readonly disk: {
     readonly freeBytes: number | undefined;

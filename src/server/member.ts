@@ -52,6 +52,7 @@ import {
   type InstalledCheckpoint,
   recoverMember,
 } from './replica/startup-recovery.js';
+import { StabilityLogger } from './stability-logger.js';
 import { TickScheduler } from './tick-scheduler.js';
 
 interface MemberDeps {
@@ -93,6 +94,7 @@ export class Member implements Service, TransportHandler {
   readonly #startedAtMs: number;
   readonly #disk;
   readonly #ticks: TickScheduler;
+  readonly #stabilityLogger: StabilityLogger;
   /** Each entry belongs to an open stream, so the limits on streams bound this set. */
   readonly #trackedCallers = new Set<TrackedCaller>();
   #lastSettledConfig: Configuration | undefined;
@@ -124,6 +126,7 @@ export class Member implements Service, TransportHandler {
     this.#startedAtMs = options.clock.nowMs();
     const { logger } = deps;
     const conditionLogger = createConditionLogger(deps);
+    this.#stabilityLogger = new StabilityLogger(logger);
     const { electionTicksMin, raftTickMs: tickMs } = options.tuning;
     const limitMs = DISK_STALL_TIMEOUTS * electionTicksMin * tickMs;
     this.#disk = watchLogDisk(
@@ -150,12 +153,18 @@ export class Member implements Service, TransportHandler {
           this.#wake();
           if (!this.#isStopped) this.#disk.tick(deps.clock.nowMs());
           conditionLogger.tick(this.core);
+          this.#stabilityLogger.tick(this.core, deps.clock.nowMs());
         },
       },
       tickMs,
     );
     deps.transport.start(this);
     this.#wake();
+  }
+
+  /** Duration of the current overload, or 0 if there is none or it is brief. */
+  get overloadedMs(): number {
+    return this.#stabilityLogger.overloadedMs;
   }
 
   // ---- Implementation of `Service`, the API that protocol adapters call ----

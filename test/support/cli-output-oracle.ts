@@ -78,7 +78,7 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   [/^error: (?:NO_QUORUM: )?no quorum: /, isQuorumLost],
   // Findings of `rollcall doctor` that are based on measurements.
   [
-    /^warning +(r\d): (?:a small synced write takes|its machine has|its event loop was blocked for) /,
+    /^warning +(r\d): (?:a small synced write takes|its machine has|it has been overloaded for|its event loop was blocked for) /,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   [

@@ -425,6 +425,7 @@ function toMemberDiagnostics(response: wire.DiagnoseResponse): api.MemberDiagnos
       average: response.loadAverage,
       processors: response.processors,
       eventLoopLagMs: response.eventLoopLagMs,
+      overloadedMs: response.overloadedMs,
     },
     disk: {
       freeBytes: response.diskFreeBytes,

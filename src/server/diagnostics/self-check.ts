@@ -33,7 +33,11 @@ interface SelfCheckDeps {
   };
   readonly connectionsMax: number;
   readonly diskSpace: Pick<DiskSpace, 'usage'>;
-  readonly member: { members(): readonly MemberView[]; readonly core: { readonly tree: Tree } };
+  readonly member: {
+    members(): readonly MemberView[];
+    readonly overloadedMs: number;
+    readonly core: { readonly tree: Tree };
+  };
   readonly metrics: Pick<Metrics, 'totals' | 'slowest'>;
 }
 
@@ -89,7 +93,12 @@ async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<Mem
     system: `${type()} ${release()} ${process.arch}`,
     files: { open: countOpenFiles(), max: readSystemLimit('Max open files'), connectionsMax },
     memory: readMemory(),
-    load: { average: loadavg()[0]!, processors: availableParallelism(), eventLoopLagMs },
+    load: {
+      average: loadavg()[0]!,
+      processors: availableParallelism(),
+      eventLoopLagMs,
+      overloadedMs: member.overloadedMs,
+    },
     disk: { freeBytes, totalBytes, ...writes },
     peerProbes,
     certificateError: config.tls?.source.reloadError ?? '',

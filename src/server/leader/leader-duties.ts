@@ -87,6 +87,8 @@ export class LeaderDuties {
   #placeholdersCheckedAtMs = 0;
   /** Number of node and override expiries proposed so far. */
   reaps = 0;
+  /** Number of expiries of client sessions proposed so far. */
+  sessionExpiries = 0;
   /** Number of check expiries proposed so far, by action. */
   readonly checkExpiries = { timeout: 0, deregister: 0 };
   /** Total time for which this member has postponed expiry as the leader, because of overload. */
@@ -360,6 +362,7 @@ export class LeaderDuties {
       const suspectListing = servedPaths?.size === 0 ? 'unlisted' : 'listed';
       const suspects = isTimeout ? suspectListing : 'none';
       const target = { session, epoch, lastRevision, term: log.term };
+      if (!state.tree.session(session)?.isPlaceholder) this.sessionExpiries++;
       this.propose({ kind: 'expireSession', ...target, cause, suspects });
     }
   }

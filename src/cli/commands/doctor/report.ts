@@ -455,8 +455,14 @@ function checkMemory({ memory }: MemberDiagnostics): MachineFinding[] {
 }
 
 function checkCpuLoad({
-  load: { average, processors, eventLoopLagMs },
+  load: { average, processors, eventLoopLagMs, overloadedMs },
 }: MemberDiagnostics): MachineFinding[] {
+  if (overloadedMs > 0) {
+    const message = `it has been overloaded for ${describeDuration(overloadedMs)}, so its clients wait and expiry is postponed`;
+    const hint =
+      'check what else runs on the machine (`top`), and give the member more CPU or add learners';
+    return [{ check: 'load', level: 'warning', message, hint }];
+  }
   const isBusy = average > 2 * processors;
   if (eventLoopLagMs < EVENT_LOOP_LAG_MS_MAX && !isBusy) return [];
   const message = isBusy

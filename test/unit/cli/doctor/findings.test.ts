@@ -26,7 +26,7 @@ const HEALTHY_DIAGNOSTICS: MemberDiagnostics = {
     heapMaxBytes: 2 * GIB,
     swappedBytes: 0,
   },
-  load: { average: 0.5, processors: 2, eventLoopLagMs: 3 },
+  load: { average: 0.5, processors: 2, eventLoopLagMs: 3, overloadedMs: 0 },
   disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], error: '' },
   peerProbes: [],
   certificateError: '',
@@ -129,6 +129,7 @@ describe('doctor findings for a single member', () => {
     ['swapped memory', member('r3', { memory: { swappedBytes: GIB } })],
     ['a high load average', member('r3', { load: { average: 9 } })],
     ['event loop lag', member('r3', { load: { eventLoopLagMs: 400 } })],
+    ['overload', member('r3', { load: { overloadedMs: 12_000, eventLoopLagMs: 400 } })],
     [
       'an unreachable peer port',
       member('r3', { peerProbes: [{ ...failedProbe, port: 'peer' }] as never }),
