@@ -1,4 +1,4 @@
-# Recording rules, fourteen alerts and a watchdog. Two annotations determine each severity:
+# Recording rules, sixteen alerts and a watchdog. Two annotations determine each severity:
 #   page    act_now begins with Yes
 #   ticket  act_now begins with No, and hurts_users with Yes or Soon
 #   info    both begin with No
@@ -245,6 +245,21 @@ groups:
           act_now: "No: the SDK avoids unresponsive instances."
           first_step: "Run `rollcall services callers` to list the callers and the members that they are connected to."
           runbook: docs/operations/runbook.md#rollcallcallersbehind
+
+      - alert: RollcallMemberOverloaded
+        # The gauge flaps near the threshold, so it is averaged.
+        expr: avg_over_time(rollcall_overloaded{job="rollcall"}[2m]) > 0.5
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded"
+          description: >-
+            The member has been overloaded most of the time for three minutes. Its clients wait, and
+            the leader postpones expiry.
+          hurts_users: "Yes: failed instances stay listed up to 30 seconds longer."
+          act_now: "No: callers keep their instance lists, and eject failed instances on their own."
+          first_step: "Run `rollcall status --watch` to compare the load of the members."
+          runbook: docs/operations/runbook.md#rollcallmemberoverloaded
 
       - alert: RollcallNearLimit
         expr: rollcall:limit_used > 0.8

@@ -324,6 +324,19 @@ tests:
           - { labels: '{limit="disk space"}', value: 1 }
           - { labels: '{limit="disk speed"}', value: 1 }
 
+  - name: RollcallMemberOverloaded fires for a lasting overload with interruptions, and not for one of a minute
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_overloaded{job="rollcall", instance="r1"}', values: '0x8 1x6 0 1x6 0 1x6 0 1x6 0x90' }
+      - { series: 'rollcall_overloaded{job="rollcall", instance="r2"}', values: '0x26 1x4 0x100' }
+    promql_expr_test:
+      - { eval_time: 5m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 8m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallMemberOverloaded", alertstate="firing", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
+      - *quiet
+
   - name: RollcallStateDiverged fires after a digest mismatch
     interval: 15s
     input_series:

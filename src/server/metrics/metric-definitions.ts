@@ -89,6 +89,10 @@ const GAUGES: UnlabelledMetrics = {
     'Maximum size of the writes that are accepted and not yet applied, in bytes.',
     () => PENDING_BYTES_MAX,
   ],
+  overloaded: [
+    '1 while the event loop is saturated or session handshakes are queued, otherwise 0.',
+    (r) => (r.stats.isOverloaded ? 1 : 0),
+  ],
   reads_unconfirmed: [
     'Reads waiting for a read index from the leader.',
     (r) => r.stats.unconfirmedReads,
@@ -137,6 +141,14 @@ const COUNTERS: UnlabelledMetrics = {
   reaps_total: [
     'Removals of expired nodes and overrides that this member proposed as leader.',
     (r) => r.stats.reaps,
+  ],
+  expiry_postponed_seconds_total: [
+    'Time for which this member postponed expiry as leader, because a member was overloaded.',
+    (r) => r.stats.postponedMs / 1000,
+  ],
+  handshakes_shed_total: [
+    'Requests to open or attach a session that were rejected because too many were queued.',
+    (r) => r.stats.shedHandshakes,
   ],
   checkpoints_total: ['Checkpoints taken.', (r) => r.checkpoint.taken],
   digest_comparisons_total: [

@@ -111,6 +111,7 @@ function readCoreStats({
   forwarding,
   leading,
   integrity,
+  overload,
 }: CoreComponents) {
   const { connections, reads, watches } = clients;
   const { agreements, mismatches } = integrity.stats;
@@ -126,6 +127,9 @@ function readCoreStats({
     forwarded: forwarding.forwarded,
     reaps: leading.reaps,
     checkExpiries: { ...leading.checkExpiries },
+    isOverloaded: overload.isOverloaded,
+    postponedMs: leading.postponedMs,
+    shedHandshakes: clients.handshakes.shedCount,
     agreements,
     mismatches,
   };

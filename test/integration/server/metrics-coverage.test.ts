@@ -54,6 +54,9 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_certificate_refused',
   'rollcall_backup_age_seconds',
   'rollcall_backup_interval_seconds',
+  'rollcall_overloaded',
+  'rollcall_expiry_postponed_seconds_total',
+  'rollcall_handshakes_shed_total',
   'rollcall_access_denials_total',
   'rollcall_access_tokens_expiring',
 ]);

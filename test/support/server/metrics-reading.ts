@@ -16,6 +16,9 @@ const SAMPLE_STATS: ScrapeSnapshot['stats'] = {
   forwarded: 8,
   reaps: 3,
   checkExpiries: { timeout: 2, deregister: 1 },
+  isOverloaded: true,
+  postponedMs: 2_500,
+  shedHandshakes: 4,
   agreements: 5,
   mismatches: 1,
 };

@@ -20,6 +20,9 @@ test('a metrics scrape reflects the current state of the member', async () => {
   expect(scrape).toContain('rollcall_raft_role{role="follower"} 0\n');
   expect(scrape).toContain('rollcall_raft_last_contact_seconds 0.25\n');
   expect(scrape).toContain('rollcall_build_info{version="0.1.0"} 1\n');
+  expect(scrape).toContain('rollcall_overloaded 1\n');
+  expect(scrape).toContain('rollcall_expiry_postponed_seconds_total 2.5\n');
+  expect(scrape).toContain('rollcall_handshakes_shed_total 4\n');
   term = 8;
   expect(await metrics.registry.metrics()).toContain('rollcall_raft_term 8\n');
 });
