@@ -186,6 +186,11 @@ export interface MemberConfig {
   /** The clock of the member and its protocol adapters. Defaults to the system clock. */
   readonly time?: Time | undefined;
   /**
+   * Returns the idle time of the event loop, from which overload is detected. Set it only if the
+   * member has the process to itself and runs on the system clock.
+   */
+  readonly idleMs?: () => number;
+  /**
    * The protocol servers to start, in order. `listen` is HOST:PORT; after an in-process restart,
    * the same addresses are reused.
    */
@@ -471,7 +476,7 @@ async function assemble(
     accessDenied: createDenialLogger({ logger: config.logger, metrics, clock: shared.time }),
     pushed: (ms) => metrics.pushLag(ms / 1000),
     ticked: metrics.eventLoopLag,
-    idleMs: () => performance.eventLoopUtilization().idle,
+    idleMs: config.idleMs,
     recordEpochSuperseded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
 }

@@ -69,7 +69,8 @@ async function start(
   stopSignal: AbortSignal,
 ): Promise<RunningMember> {
   try {
-    return await startMember(await buildMemberConfig(options, logger, stopSignal));
+    const config = await buildMemberConfig(options, logger, stopSignal);
+    return await startMember({ ...config, idleMs: () => performance.eventLoopUtilization().idle });
   } catch (error) {
     // The member was asked to stop while it was still waiting for the other initial members.
     if (stopSignal.aborted) {
