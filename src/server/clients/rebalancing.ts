@@ -18,7 +18,8 @@ export function planRebalance(
   self: MemberId,
   members: readonly MemberView[],
 ): RebalancePlan | undefined {
-  const ownStreams = members.find(({ status }) => status.id === self)?.status.sessionStreams ?? 0;
+  const own = members.find(({ status }) => status.id === self)?.status;
+  const ownStreams = own?.sessionStreams ?? 0;
   const [target] = members
     .filter(canTakeClients)
     .map(({ status }) => status)
@@ -26,7 +27,8 @@ export function planRebalance(
   if (target === undefined) return undefined;
   if (ownStreams < REBALANCE_RATIO * target.sessionStreams + REBALANCE_MARGIN_STREAMS)
     return undefined;
-  return { address: target.clientAddress, streams: Math.ceil(ownStreams * REBALANCE_SHARE) };
+  const share = own?.isOverloaded ? REBALANCE_SHARE.overloaded : REBALANCE_SHARE.normal;
+  return { address: target.clientAddress, streams: Math.ceil(ownStreams * share) };
 }
 
 function canTakeClients({ reachable, isVoter, status }: MemberView): boolean {
