@@ -4,6 +4,7 @@
  * time.
  */
 import { encodeBody } from '../../src/codec/command.js';
+import { QUIET_MS_MAX } from '../../src/model/stream-liveness.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
 import { listEras, STEP_CHECKS } from './checkers/steps.js';
@@ -67,6 +68,8 @@ const JOINED_WITHIN_MS = 10_000;
 const SETTLE_MS = 1_500;
 /** Extra time until the suspects held after an outage must have been unlisted. */
 const SUSPECT_HOLD_MS = 2_000;
+/** Time within which every watch of an SDK client gets a bookmark, despite clock drift and delays. */
+const BOOKMARK_WITHIN_MS = QUIET_MS_MAX + 1_000;
 const OVERLOAD_PHASE_MS = 12_000;
 /**
  * Maximum time without any cluster during a replacement, and maximum delay between the starts of
@@ -163,7 +166,8 @@ class Simulation {
     await this.#advance(this.#options.healedMs);
     const programs = this.#populations.flatMap((population) => population.programs);
     for (const program of programs) program.drain();
-    await this.#advance(SETTLE_MS + (this.#swarm.clients.has('outages') ? SUSPECT_HOLD_MS : 0));
+    const holdMs = this.#swarm.clients.has('outages') ? SUSPECT_HOLD_MS : 0;
+    await this.#advance(Math.max(SETTLE_MS + holdMs, BOOKMARK_WITHIN_MS));
     // Let in-flight messages reach the members.
     for (let i = 0; i < 40 && !this.#cluster.isConverged; i++) await this.#advance(20);
     this.#runFinalChecks(healedAtMs);

@@ -337,9 +337,11 @@ export class MemberConnections {
     const nowMs = this.#options.time.nowMs();
     if (!active.isConnected && this.#findReason()?.kind !== 'silent') {
       const slowAtMs = this.#getSlowDialMs(active);
-      if (nowMs < slowAtMs) return this.#timer.fireBy(slowAtMs);
-      const applies = () => !active.isConnected;
-      this.#reasons.set({ kind: 'silent', text: DIAL_TIMED_OUT, applies }, active.dialedAtMs);
+      // The dial is no longer slow if it reaches an accept queue in the meantime.
+      const applies = () =>
+        !active.isConnected && this.#options.time.nowMs() >= this.#getSlowDialMs(active);
+      if (nowMs < slowAtMs) this.#timer.fireBy(slowAtMs);
+      else this.#reasons.set({ kind: 'silent', text: DIAL_TIMED_OUT, applies }, active.dialedAtMs);
     }
     const reason = this.#findReason();
     const candidate = this.#candidate;
