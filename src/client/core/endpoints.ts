@@ -170,6 +170,12 @@ export class Endpoints {
     record.lastError = reason;
   }
 
+  /** Returns whether this is the only configured endpoint, and no member's own address. */
+  mayBeLoadBalancer(endpoint: string): boolean {
+    const [first, second] = [...this.#records.values()].filter(({ isConfigured }) => isConfigured);
+    return first?.endpoint === endpoint && second === undefined && first.membership !== 'listed';
+  }
+
   /** Returns whether every other endpoint has failed at or after the given time. */
   haveOthersFailed(endpoint: string, sinceMs: number): boolean {
     return [...this.#records.values()].every(

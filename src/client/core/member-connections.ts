@@ -359,8 +359,8 @@ export class MemberConnections {
    * because all other clients of that member reconnect too.
    */
   #getSlowDialMs({ channel, dialedAtMs, queueWaitMs }: MemberLink): number {
-    const isQueued = channel.isReached && this.state.value === 'DEGRADED';
-    return dialedAtMs + (isQueued ? queueWaitMs : SLOW_DIAL_MS);
+    const expectsQueue = channel.isReached && this.state.value === 'DEGRADED';
+    return dialedAtMs + (expectsQueue ? queueWaitMs : SLOW_DIAL_MS);
   }
 
   /** Returns the most urgent reason that still applies, and forgets those that do not. */
@@ -375,8 +375,11 @@ export class MemberConnections {
     const { endpoint } = active.channel;
     const sinceMs = this.#reasons.get(reason)!;
     // Silence may be a fault of the connection, or of one member behind a load balancer, so the
-    // same endpoint is a candidate too once the others have failed.
-    const canRedial = reason.kind === 'silent' && endpoints.haveOthersFailed(endpoint, sinceMs);
+    // same endpoint is a candidate too once the others have failed. A second place in the same
+    // member's accept queue would only add load.
+    const mayDiffer = !isQueued(active) || endpoints.mayBeLoadBalancer(endpoint);
+    const canRedial =
+      reason.kind === 'silent' && mayDiffer && endpoints.haveOthersFailed(endpoint, sinceMs);
     const next =
       reason.endpoint === undefined
         ? endpoints.choose(nowMs, canRedial ? undefined : endpoint)
@@ -398,8 +401,7 @@ export class MemberConnections {
     const baseMs = channel.isReached && active.isConnected ? 2 * minMs : minMs;
     const dueMs = dialedAtMs + Math.min(baseMs + 2 * Math.max(waitedMs, 0), maxMs);
     if (this.#options.time.nowMs() < dueMs) return this.#timer.fireBy(dueMs);
-    const isActiveQueued = !active.isConnected && active.channel.isReached;
-    if (reason.kind === 'silent' && !isActiveQueued) this.#failOver(active, reason);
+    if (reason.kind === 'silent' && !isQueued(active)) this.#failOver(active, reason);
     else this.#rejectCandidate(connectionLostError(channel.endpoint, DIAL_TIMED_OUT));
   }
 
@@ -555,6 +557,10 @@ export class MemberConnections {
     }
     endpoints.updateDiscovered(addresses);
   }
+}
+
+function isQueued({ channel, isConnected }: MemberLink): boolean {
+  return channel.isReached && !isConnected;
 }
 
 function getClientAddresses(members: readonly MemberInfo[]): readonly string[] {
