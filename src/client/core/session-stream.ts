@@ -260,6 +260,8 @@ export class SessionStream {
 const FAILOVER_MS = 2_000;
 /** Watches are marked stale after this long without a leader confirmation, for any reason. */
 export const CONFIRMATION_MS_MAX = QUIET_MS_MAX + FAILOVER_MS;
+/** The same for the first watch, which the member confirms as soon as it has started. */
+const FIRST_CONFIRMATION_MS_MAX = 2_500;
 
 /**
  * Records when a stream last received any frame and when it last received a leader confirmation.
@@ -279,7 +281,7 @@ export class StreamActivity {
   /** Starts waiting for the first confirmation of a stream that had no watches. */
   onFirstWatch(nowMs: number): void {
     this.confirmedAtMs = nowMs;
-    this.staleAtMs = nowMs + FAILOVER_MS;
+    this.staleAtMs = nowMs + FIRST_CONFIRMATION_MS_MAX;
   }
 
   onConfirmed(): void {
