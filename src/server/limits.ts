@@ -65,7 +65,7 @@ export const REBALANCE_INTERVAL_MS = 1_000;
  * Share of its session streams that a member moves per interval. A move costs many heartbeats, so it
  * hurries only if it is overloaded, as when it has collected all clients during a quorum loss.
  */
-export const REBALANCE_SHARE = { normal: 0.005, overloaded: 0.05 } as const;
+export const REBALANCE_SHARE = { normal: 0.002, overloaded: 0.05 } as const;
 /** A member moves clients only while it has this many times the streams of another. */
 export const REBALANCE_RATIO = 1.5;
 /** A difference of fewer streams than this does not justify moving. */

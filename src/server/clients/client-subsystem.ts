@@ -264,6 +264,7 @@ export class ConnectionTicker {
   readonly #tuning: Pick<Tuning, 'bookmarkMs' | 'sessionTickMs'>;
   #bookmarkAtMs = 0;
   #rebalancedAtMs = 0;
+  #movesDue = 0;
   #isStale = true;
   /** True if this member is stale, and so many others are that none can have a leader. */
   #isStaleClusterWide = false;
@@ -398,13 +399,14 @@ export class ConnectionTicker {
     this.#rebalancedAtMs = nowMs;
     const plan = planRebalance(this.#deps.self, members);
     if (plan === undefined) return;
-    let remaining = plan.streams;
+    this.#movesDue = (this.#movesDue % 1) + plan.streams;
     for (const connection of this.#deps.connections) {
+      if (this.#movesDue < 1) return;
       // Skip clients that have not been sent the member addresses, such as those without a role.
       if (connection.members === undefined || connection.wasAskedToMove) continue;
       connection.wasAskedToMove = true;
       connection.push({ type: 'moveTo', address: plan.address });
-      if (--remaining === 0) return;
+      this.#movesDue--;
     }
   }
 

@@ -9,7 +9,7 @@ import type { MemberView } from '../member-api.js';
 export interface RebalancePlan {
   /** The client address of the healthy voter with the fewest session streams. */
   readonly address: string;
-  /** Number of streams to move there in this interval. */
+  /** Number of streams to move there in this interval. Fractions add up. */
   readonly streams: number;
 }
 
@@ -28,7 +28,7 @@ export function planRebalance(
   if (ownStreams < REBALANCE_RATIO * target.sessionStreams + REBALANCE_MARGIN_STREAMS)
     return undefined;
   const share = own?.isOverloaded ? REBALANCE_SHARE.overloaded : REBALANCE_SHARE.normal;
-  return { address: target.clientAddress, streams: Math.ceil(ownStreams * share) };
+  return { address: target.clientAddress, streams: ownStreams * share };
 }
 
 function canTakeClients({ reachable, isVoter, status }: MemberView): boolean {

@@ -52,7 +52,7 @@ it('a stale member reports that the cluster has no leader only while it hears th
 });
 
 it.each([
-  ['far fewer streams', 0, false, 3],
+  ['far fewer streams', 0, false, 1],
   ['far fewer streams, but are overloaded', 0, true, 0],
   ['two thirds as many streams', 134, false, 0],
 ])('a member with 200 streams whose peers have %s', (_, peerStreams, isSaturated, moves) => {
