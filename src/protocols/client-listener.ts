@@ -70,6 +70,8 @@ export async function listenForClients(
     },
   });
   const { address, close } = await listenOnAll(listen, (socket) => {
+    // A socket without a peer was reset while it waited in the accept queue.
+    if (socket.remoteAddress === undefined) return void socket.destroy();
     const connection = toAdmittedConnection(socket);
     if (connections.admit(connection)) {
       const origin = formatRemoteAddress(socket);

@@ -12,6 +12,8 @@ export const CLIENT_SCALE = 12;
 /** With its call, its handshake messages and its close, a connection costs about 15 heartbeats. */
 export const COSTS = {
   accept: 11,
+  /** A connection that its client reset in the accept queue. It gets no handshake. */
+  discard: 2,
   call: 1,
   /** A packet from or to a client. */
   message: 0.5,

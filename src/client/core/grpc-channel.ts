@@ -3,7 +3,7 @@
  * never reconnected here. The address is used as given, ignoring proxy environment variables and
  * DNS service config.
  */
-import { isIP } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import {
   type ChannelCredentials,
   type ChannelOptions,
@@ -104,14 +104,14 @@ function toGrpcTarget(endpoint: string): string {
  */
 function withTcpListener(
   credentials: ChannelCredentials,
-  onReached: () => void,
+  onReached: (socket: Socket) => void,
 ): ChannelCredentials {
   const wrapper: ChannelCredentials = Object.create(credentials);
   wrapper._createSecureConnector = (...args) => {
     const connector = credentials._createSecureConnector(...args);
     const connect = connector.connect.bind(connector);
     connector.connect = (socket) => {
-      onReached();
+      onReached(socket);
       return connect(socket);
     };
     return connector;
@@ -125,7 +125,8 @@ class GrpcChannel implements Channel {
   readonly #addClientHeaders: HeaderDecorator;
   readonly #streams = new Set<ChannelStream>();
   readonly #epochTracker = new EpochTracker();
-  isReached = false;
+  /** The TCP socket, once its handshake has completed. */
+  #socket: Socket | undefined;
   isConnected = false;
   #isClosed = false;
 
@@ -136,13 +137,17 @@ class GrpcChannel implements Channel {
   ) {
     this.endpoint = endpoint;
     this.#addClientHeaders = addClientHeaders;
-    const observedCredentials = withTcpListener(credentials, () => {
-      this.isReached = true;
+    const observedCredentials = withTcpListener(credentials, (socket) => {
+      this.#socket = socket;
     });
     this.#client = openClient(toGrpcTarget(endpoint), observedCredentials, {
       ...CHANNEL_OPTIONS,
       ...options,
     });
+  }
+
+  get isReached(): boolean {
+    return this.#socket !== undefined;
   }
 
   get clusterEpoch(): ClusterEpoch | undefined {
@@ -217,6 +222,8 @@ class GrpcChannel implements Channel {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const stream of [...this.#streams]) stream.close();
+    // A member can discard a connection that was reset in its accept queue without any handshake.
+    if (!this.isConnected && this.#socket?.readyState === 'open') this.#socket.resetAndDestroy();
     closeClient(this.#client);
   }
 

@@ -3,7 +3,9 @@
  * instead of having to retry.
  */
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { listenForClients } from '../../../../src/protocols/client-listener.js';
 import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
@@ -43,4 +45,26 @@ test("the listen backlog accepts 1,000 connections while the member's event loop
   // `spawnSync` blocks this process's event loop while the clients connect.
   const { stdout } = spawnSync(process.execPath, ['-e', CONNECT_SCRIPT, port, String(CLIENTS)]);
   expect(Number(stdout)).toBe(CLIENTS);
+});
+
+test('a dial that the SDK gave up in the accept queue never reaches the protocol adapter', async () => {
+  const ports: (number | undefined)[] = [];
+  const { address, close } = await listenForClients(createFakeMemberContext({}), {
+    name: 'client',
+    onConnection: ({ socket }) => {
+      ports.push(socket.remotePort);
+      socket.destroy();
+    },
+  });
+  onTestFinished(close);
+  const script = `
+    const client = require('rollcall').connect(process.argv[1]);
+    client.ready({ timeoutMs: 1_000 }).catch(() => client.close());
+  `;
+  expect(spawnSync(process.execPath, ['-e', script, address]).status).toBe(0);
+  const socket = connect(Number(address.split(':').at(-1)), '127.0.0.1');
+  await once(socket, 'connect');
+  const { localPort } = socket;
+  await once(socket, 'close');
+  expect(ports).toEqual([localPort]);
 });

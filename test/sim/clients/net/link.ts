@@ -53,6 +53,8 @@ export class Link<E extends MemberSide> {
   #isClientClosed = false;
   #isMemberClosed = false;
   #wasSynDropped = false;
+  /** True if the client gave up its dial with a TCP reset, as the SDK does. */
+  wasDialAborted = false;
 
   constructor(options: LinkOptions<E>) {
     const { world, out, back, process } = options;

@@ -57,8 +57,8 @@ export abstract class MemberListener<E extends MemberSide> {
   readonly process: SimProcess;
   readonly environment: ProtocolEnvironment;
   readonly #links = new Set<Link<E>>();
-  /** Callbacks that accept the waiting connections, oldest first. */
-  readonly #backlog: (() => void)[] = [];
+  /** The waiting connections, oldest first. */
+  readonly #backlog: { readonly link: Link<E>; readonly open: () => void }[] = [];
   isDead = false;
 
   constructor({ world, random, process }: ListenerOptions) {
@@ -78,7 +78,7 @@ export abstract class MemberListener<E extends MemberSide> {
     this.#links.add(link);
     const open = () => onAccepted(this.open(link));
     if (this.process.cpu.unitMs === 0) this.process.run(open);
-    else if (this.#backlog.push(open) === 1) this.#acceptNext(CLIENT_SCALE);
+    else if (this.#backlog.push({ link, open }) === 1) this.#acceptNext(CLIENT_SCALE);
   }
 
   /**
@@ -87,9 +87,10 @@ export abstract class MemberListener<E extends MemberSide> {
    */
   #acceptNext(iterations: number): void {
     this.process.run(() => {
-      this.process.charge(COSTS.accept / CLIENT_SCALE);
+      const cost = this.#backlog[0]!.link.wasDialAborted ? COSTS.discard : COSTS.accept;
+      this.process.charge(cost / CLIENT_SCALE);
       if (iterations > 1) return this.#acceptNext(iterations - 1);
-      this.#backlog.shift()!();
+      this.#backlog.shift()!.open();
       if (this.#backlog.length > 0) this.#acceptNext(CLIENT_SCALE);
     });
   }

@@ -115,6 +115,7 @@ export class SimChannel implements Channel {
 
   close(): void {
     if (this.#state === 'closed') return;
+    this.#link.wasDialAborted = this.#state === 'connecting';
     this.#state = 'closed';
     this.#stopPings();
     for (const call of this.#calls.values()) if (call instanceof ClientStream) call.close();
