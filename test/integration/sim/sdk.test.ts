@@ -5,6 +5,7 @@
  * determinism.
  */
 import { expect, test } from 'vitest';
+import { QUIET_MS_MAX } from '../../../src/model/stream-liveness.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { checkHistory } from '../../sim/checkers/index.js';
@@ -70,7 +71,7 @@ class FaultFreeRun {
    */
   async finish(): Promise<readonly string[]> {
     for (const program of this.programs) program.drain();
-    await this.advance(1_500);
+    await this.advance(QUIET_MS_MAX + 500);
     for (const check of [...this.#stepChecks, ...this.fleet.checks])
       check.final(this.world.nowMs() - 2_000);
     const violations = checkHistory(this.cluster.recorder.history(this.truth()));
