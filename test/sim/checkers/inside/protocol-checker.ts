@@ -100,7 +100,9 @@ class MemberProtocolChecker implements MemberTap, InboundTap {
    * accepts no writes during it.
    */
   #checkTransferTimeout(term: number): void {
-    const nowMs = this.#runningTime.runningMs;
+    // The timeout is counted in ticks, which CPU work delays just as a pause does.
+    const { usedUnits, unitMs } = this.#sim.cpu;
+    const nowMs = this.#runningTime.runningMs - usedUnits * unitMs;
     this.#transferStartedAtMs ??= nowMs;
     const { electionTicksMin, raftTickMs } = this.#sim.tuning;
     if (nowMs - this.#transferStartedAtMs <= (electionTicksMin + TOLERANCE_TICKS) * raftTickMs)
