@@ -170,8 +170,9 @@ export class Endpoints {
     record.lastError = reason;
   }
 
-  /** Returns whether this is the only configured endpoint, and no member's own address. */
+  /** Returns whether this is the only endpoint, or the only configured one and no member's. */
   mayBeLoadBalancer(endpoint: string): boolean {
+    if (this.#records.size === 1) return true;
     const [first, second] = [...this.#records.values()].filter(({ isConfigured }) => isConfigured);
     return first?.endpoint === endpoint && second === undefined && first.membership !== 'listed';
   }

@@ -84,6 +84,11 @@ export class Link<E extends MemberSide> {
     return () => isAcked;
   }
 
+  /** Sends a TCP keepalive probe. A host that has rebooted responds with a reset. */
+  probeHost(): void {
+    if (this.#listener?.isDead === true) this.toMember(0, () => undefined);
+  }
+
   /** Number of packets queued at the client. */
   get unsent(): number {
     return this.#up.queuedCount;

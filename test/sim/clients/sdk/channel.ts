@@ -10,6 +10,7 @@ import type {
   UnaryCallOptions,
 } from '../../../../src/client/core/channel.js';
 import { EpochTracker, toStreamError } from '../../../../src/client/core/grpc-channel.js';
+import { TCP_KEEPALIVE_MS } from '../../../../src/client/limits.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import type { ClusterEpoch } from '../../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../../src/model/errors.js';
@@ -47,7 +48,7 @@ export class SimChannel implements Channel {
   #state: 'connecting' | 'connected' | 'failed' | 'closed' = 'connecting';
   #nextId = 1;
   readonly #epochTracker = new EpochTracker();
-  #stopPings: () => void = () => undefined;
+  #stopPings: () => void;
 
   constructor(endpoint: string, deps: SimChannelDeps) {
     this.endpoint = endpoint;
@@ -57,6 +58,7 @@ export class SimChannel implements Channel {
       lost: () => this.#onLost(),
       cut: () => this.#onCut(),
     });
+    this.#stopPings = deps.caller.process.every(TCP_KEEPALIVE_MS, () => this.#link.probeHost());
   }
 
   get isReached(): boolean {
@@ -152,6 +154,7 @@ export class SimChannel implements Channel {
   #onConnected(): void {
     if (this.#state !== 'connecting') return;
     this.#state = 'connected';
+    this.#stopPings();
     this.#keepAlive();
     for (const call of [...this.#calls.values()]) call.begin(this.#link);
     for (const watcher of this.#watchers) watcher.onConnected();
