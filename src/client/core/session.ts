@@ -502,6 +502,11 @@ export function logSessionStateChanges(sessionManager: SessionManager, log: Clie
     } else if (value === 'CLOSED') log.info(fields, 'session closed');
     previousState = value;
   });
+  sessionManager.mayHaveExpired.listen(() => {
+    if (!sessionManager.mayHaveExpired.value) return;
+    const fields = { event: 'session.state', session: sessionManager.id, state: 'OVERDUE' };
+    log.warn(fields, 'session may have expired with its registrations; still reconnecting');
+  });
 }
 
 /**

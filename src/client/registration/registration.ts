@@ -564,12 +564,7 @@ export class ServiceRegistration implements api.Registration {
     const { state, mayHaveExpired } = this.#connection.sessionManager;
     if (state.value === 'LOST' || state.value === 'CLOSED') return this.#scheduleReregister();
     const wasUnconfirmed = this.state === 'REGISTERING';
-    if (mayHaveExpired.value) {
-      const fields = { service: this.service, id: this.id };
-      if (!wasUnconfirmed)
-        this.#deps.log.warn(fields, 'registration may have expired; still reconnecting');
-      return this.#states.set('REGISTERING');
-    }
+    if (mayHaveExpired.value) return this.#states.set('REGISTERING');
     this.#states.set(state.value === 'CONNECTED' ? 'REGISTERED' : 'SUSPENDED');
     if (wasUnconfirmed) void this.#writeLateChanges();
   }

@@ -199,7 +199,7 @@ export interface SessionRecord {
    */
   readonly closes: readonly { readonly atMs: number; readonly epoch: number }[];
   readonly states: readonly {
-    readonly state: 'CONNECTED' | 'SUSPENDED' | 'LOST';
+    readonly state: 'CONNECTED' | 'SUSPENDED' | 'OVERDUE' | 'LOST';
     readonly atMs: number;
   }[];
   /** When the client asked to close the session. */

@@ -29,6 +29,8 @@ function findViolation(
   if (atMs === undefined || states.length === 0) return undefined;
   const dueMs = getAwarenessDeadline(atMs, session);
   if ((diedMs ?? Infinity) <= dueMs) return undefined;
+  // A session of registrations reports that it may have expired, instead of being given up.
+  if (states.findLast((change) => change.atMs <= dueMs)?.state === 'OVERDUE') return undefined;
   const lost = states.find(({ state }) => state === 'LOST');
   const awareAtMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
   // A client that asked to close its session no longer relies on it.

@@ -97,7 +97,7 @@ test('a killed server is deregistered as disconnected after its grace period', a
   expect(performance.now() - killedAtMs).toBeLessThan(4_000);
 });
 
-test('the SDK registers an instance again after its session is lost', async () => {
+test('the SDK resumes a registration after its member has hung for longer than the session timeout', async () => {
   const [{ name }] = cluster.members as [TestMember];
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
@@ -113,7 +113,7 @@ test('the SDK registers an instance again after its session is lost', async () =
     states.push(state);
   }
   expect(states.at(-1)).toBe('REGISTERING');
-  expect(registration.instance.incarnation).toBeGreaterThan(before.incarnation);
+  expect(registration.instance.incarnation).toBe(before.incarnation);
   const { instances } = await client.instances('again');
   expect(instances.map(({ id }) => id)).toEqual([registration.id]);
 });

@@ -29,7 +29,7 @@ export interface MachineOptions {
 interface LogFields {
   readonly event?: string;
   readonly session?: number;
-  readonly state?: 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
+  readonly state?: 'CONNECTED' | 'SUSPENDED' | 'OVERDUE' | 'LOST' | 'CLOSED';
 }
 
 /** Stub for address detection. Simulated servers always register with an explicit address. */
