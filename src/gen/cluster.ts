@@ -187,7 +187,7 @@ export interface StatusResponse {
    */
   readonly cpuMs: number;
   /**
-   * Number of clients with an open session stream on this member, which excludes idle standby
+   * Number of clients with an open session stream on this member, which excludes idle
    * connections. 0 for callers outside the default namespace.
    */
   readonly clients: number;

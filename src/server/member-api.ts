@@ -567,7 +567,7 @@ export interface ServiceStatus extends TreeStats {
   /** Number of open client connections. */
   readonly connections: number;
   /**
-   * Number of client streams on this member. Idle standby connections are not counted, because they
+   * Number of client streams on this member. Idle connections are not counted, because they
    * have no stream.
    */
   readonly clients: number;

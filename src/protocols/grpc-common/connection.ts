@@ -37,7 +37,7 @@ const CHECKS_PER_KEEPALIVE = 4;
 /**
  * Multiplier of the keepalive interval for an authorized connection with no open calls. Such a
  * connection can be pinged less often, because no session or watch depends on it and the SDK pings
- * its standby connection itself.
+ * its connection itself.
  */
 const IDLE_KEEPALIVE_FACTOR = 4;
 /**
@@ -252,11 +252,8 @@ export class Connection implements CallConnection {
     const { bytesRead } = this.#socket;
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;
-    const isStandbyConnection = this.#isAuthorized && this.#calls === 0;
-    if (
-      this.#idleChecks >=
-      (isStandbyConnection ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1
-    )
+    const isUnused = this.#isAuthorized && this.#calls === 0;
+    if (this.#idleChecks >= (isUnused ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1)
       this.#sendPing();
   }
 

@@ -283,7 +283,7 @@ type Measure = (perSecond: number, durationMs: number) => Promise<Measurement>;
 
 /** Warm-up time, in which connections open, caches fill and the JIT compiles hot code. */
 const WARM_UP_MS = 3_000;
-/** Each simulated server has two connections: an active one and a warm standby. */
+/** Each simulated server has one connection, and a second one while it fails over. */
 const CONNECTIONS_PER_SERVER = 2;
 const EXTRA_FILE_DESCRIPTORS = 100;
 /**

@@ -127,7 +127,7 @@ it('the member sends keepalive pings only on idle connections', async () => {
   expect(activePings).toBe(0);
 });
 
-it('a standby connection without calls is pinged less often than one with an open call', async () => {
+it('a connection without calls is pinged less often than one with an open call', async () => {
   const pingOrder: string[] = [];
   const openConnection = async (name: string, path: string, body: Buffer) => {
     const session = connectHttp2(`http://${harness.address}`);
