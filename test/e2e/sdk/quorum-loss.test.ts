@@ -21,10 +21,7 @@ import { LiveInstances } from '../../support/live-instances.js';
 const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);
 const SESSION_MS = scaled(8_000, SESSION_TIMEOUT_MS_DEFAULT);
-/**
- * Length of a cluster outage. At twice the session timeout, it outlasts both a client's session and
- * the client's request for a new session.
- */
+/** Length of a cluster outage. Every registration reports in it that it may have expired. */
 const OUTAGE_MS = 2 * SESSION_MS;
 const TEST_MS = ROUNDS * 90_000;
 
@@ -59,17 +56,6 @@ async function kill(cluster: TestCluster, names: readonly string[]): Promise<() 
   };
 }
 
-/**
- * Waits until all sessions from before the outage have ended, which also deletes any nodes that
- * they still own.
- */
-async function untilOldSessionsEnd(
-  client: Client,
-  oldSessionIds: ReadonlySet<number>,
-): Promise<void> {
-  while ((await listSessions(client)).some((id) => oldSessionIds.has(id))) await sleep(500);
-}
-
 async function listSessions(client: Client): Promise<number[]> {
   const ids: number[] = [];
   for await (const { id } of client.admin.sessions({ timeoutMs: 20_000 })) ids.push(id);
@@ -95,16 +81,11 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
     const endedAtMs = performance.now();
     await until(() => servers.registered === SERVERS, 'all servers are registered again', 40_000);
     recoveryTimesMs.push(performance.now() - endedAtMs);
-    // The cluster keeps only the last 50 deregistration records, and every instance that registers
-    // again under a new session adds one. Read the records now and again after the old sessions
-    // have ended, so that none is missed.
-    const readDepartures = async (): Promise<void> => {
-      for (const { id, revision, reason } of await client.admin.departures(servers.service))
-        if (reason !== 'replaced') departures.set(`${id}@${revision}`, reason);
-    };
-    await readDepartures();
-    await untilOldSessionsEnd(client, oldSessionIds);
-    await readDepartures();
+    // Any session that has not reattached expires within this time.
+    await sleep(SESSION_MS + 1_000);
+    expect(new Set(await listSessions(client))).toEqual(oldSessionIds);
+    for (const { id, revision, reason } of await client.admin.departures(servers.service))
+      departures.set(`${id}@${revision}`, reason);
     printProgress(
       `${name}, ${round + 1}: ${servers.leaves.length} left, ${departures.size} on record`,
     );
@@ -112,7 +93,7 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
   recordMeasurement(`${name}: outages of ${OUTAGE_MS / 1_000} s with ${SERVERS} servers`, ROUNDS);
   recordMeasurement(`${name}: left the list, as seen by a subscriber`, servers.leaves.length);
   recordMeasurement(`${name}: turned suspect, as seen by a subscriber`, servers.suspected.length);
-  recordMeasurement(`${name}: departures on record other than takeovers`, departures.size);
+  recordMeasurement(`${name}: departures on record`, departures.size);
   recordMeasurement(`${name}: all registered again after`, summarizeDurations(recoveryTimesMs));
   expect(servers.leaves).toEqual([]);
   expect(servers.suspected).toEqual([]);
