@@ -76,6 +76,8 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   [/^error: r1 has no quorum, so writes and consistent reads are unavailable/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum at r1(?:, r\d)?: r1.* (?:has|have) no leader/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum: /, isQuorumLost],
+  // The member's own error, which the CLI prints if its survey of the members times out.
+  [/^error: NO_QUORUM: timed out waiting for a leader with a quorum$/, isCutOff],
   // Findings of `rollcall doctor` that are based on measurements.
   [
     /^warning +(r\d): (?:a small synced write takes|its machine has|it has been overloaded for|its event loop was blocked for) /,
