@@ -564,7 +564,11 @@ export class ServiceRegistration implements api.Registration {
     const { state, mayHaveExpired } = this.#connection.sessionManager;
     if (state.value === 'LOST' || state.value === 'CLOSED') return this.#scheduleReregister();
     const wasUnconfirmed = this.state === 'REGISTERING';
-    if (mayHaveExpired.value) return this.#states.set('REGISTERING');
+    if (mayHaveExpired.value) {
+      const { service, id } = this;
+      if (!wasUnconfirmed) this.#deps.log.warn({ service, id }, 'registration may have expired');
+      return this.#states.set('REGISTERING');
+    }
     this.#states.set(state.value === 'CONNECTED' ? 'REGISTERED' : 'SUSPENDED');
     if (wasUnconfirmed) void this.#writeLateChanges();
   }
