@@ -21,6 +21,8 @@ test('a Consul maintenance request from a client whose IP address is unknown (co
     requestMetricSpy.mock.calls
       .filter(([name]) => name.includes('maintenance'))
       .map(([, code]) => code);
-  await expect.poll(codes).toEqual(['INVALID_ARGUMENT']);
+  // Connections are accepted in order, so the listener has discarded the reset one by now.
+  expect((await consul.request('/v1/catalog/services')).status).toBe(200);
+  expect(codes()).toEqual([]);
   expect((await consul.client.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });
