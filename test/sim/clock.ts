@@ -39,6 +39,8 @@ export class SimClock implements Clock {
   #sinceMs = 0;
   #localMs = 0;
   #isSuspended = false;
+  /** Number of times that the machine was suspended. */
+  suspensions = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -70,6 +72,7 @@ export class SimClock implements Clock {
   suspend(): void {
     this.#rebase();
     this.#isSuspended = true;
+    this.suspensions++;
   }
 
   wake(): void {
@@ -92,26 +95,40 @@ const NEVER_MS = TIMER_MS_MAX;
 
 /**
  * Returns the clock and timers of a simulated process, which can be paused and whose clock may
- * drift.
+ * drift. Timers follow the monotonic clock, so they stop while the machine is suspended.
  */
 export function createProcessTime(
   process: SimProcess,
-  clock: Clock & { readonly rate: number },
+  clock: Clock & { readonly rate: number; readonly suspensions?: number },
 ): Time {
   const toWorldMs = (ms: number): number => Math.max(0, Math.ceil(ms)) / clock.rate;
-  return {
-    nowMs: () => clock.nowMs(),
-    wallMs: () => clock.wallMs(),
-    defer: (run) => process.after(0, run),
-    after(ms, run) {
-      let isCancelled = false;
-      process.after(toWorldMs(ms), () => {
-        if (!isCancelled) run();
-      });
-      return () => {
-        isCancelled = true;
-      };
-    },
-    every: (ms, run) => (ms >= NEVER_MS ? () => {} : process.every(toWorldMs(ms), run)),
+  const after: Time['after'] = (ms, run) => {
+    const dueMs = clock.nowMs() + ms;
+    let { suspensions } = clock;
+    let isCancelled = false;
+    const fire = (): void => {
+      if (isCancelled) return;
+      if (clock.suspensions === suspensions) return run();
+      suspensions = clock.suspensions;
+      process.after(toWorldMs(dueMs - clock.nowMs()), fire);
+    };
+    process.after(toWorldMs(ms), fire);
+    return () => {
+      isCancelled = true;
+    };
   };
+  const every: Time['every'] = (ms, run) => {
+    if (ms >= NEVER_MS) return () => {};
+    let isCancelled = false;
+    const tick = (): void => {
+      if (!isCancelled) run();
+      if (!isCancelled) after(ms, tick);
+    };
+    after(ms, tick);
+    return () => {
+      isCancelled = true;
+    };
+  };
+  const defer: Time['defer'] = (run) => process.after(0, run);
+  return { nowMs: () => clock.nowMs(), wallMs: () => clock.wallMs(), defer, after, every };
 }
