@@ -238,7 +238,7 @@ class RetryingUnaryCall<Request, Response> {
     return isRollcallError(error) ? withOutcome(error, this.outcome) : error;
   }
 
-  /** A member that timed out is only busy if it has sent anything else in the meantime. */
+  /** A member that timed out is busy rather than hung if it has sent anything else since. */
   #shouldFailOver({ code }: RollcallError, channel: Channel, sentAtMs: number): boolean {
     if (code === 'TIMEOUT') return !this.#options.clientState.hasRespondedSince(channel, sentAtMs);
     return FAILOVER_CODES.includes(code);
