@@ -14,9 +14,9 @@ import { RECONNECT_BACKOFF } from './timers.js';
 const FOREIGN_RETRY_MS = 30_000;
 /**
  * Maximum expected downtime of a restarting cluster. Once its cluster has been unreachable for this
- * long, the client may switch to a different cluster found at one of its endpoints. If that
- * endpoint was already known to belong to another cluster, or was removed from this one, the client
- * waits for the maximum session timeout instead.
+ * long, the client may switch to a different cluster found at half of its configured endpoints.
+ * At fewer, or at one that was already known to be foreign or was removed from this cluster, an
+ * address has more likely been reused, so the client waits for the maximum session timeout instead.
  */
 const RESTART_MS_MAX = 10_000;
 /**
@@ -148,7 +148,10 @@ export class Endpoints {
     if (otherRecords.every(hasOtherEpoch)) return true;
     const record = this.#records.get(endpoint);
     const isForeign = record?.isForeign === true || record?.membership === 'removed';
-    if (unreachableMs < (isForeign ? SESSION_TIMEOUT_MS_MAX : RESTART_MS_MAX)) return false;
+    const configured = [...this.#records.values()].filter(({ isConfigured }) => isConfigured);
+    const moved = configured.filter((other) => other === record || hasOtherEpoch(other));
+    const isReplacement = !isForeign && 2 * moved.length >= configured.length;
+    if (unreachableMs < (isReplacement ? RESTART_MS_MAX : SESSION_TIMEOUT_MS_MAX)) return false;
     return otherRecords.every((candidate) => candidate.failures > 0 || hasOtherEpoch(candidate));
   }
 

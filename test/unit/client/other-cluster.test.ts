@@ -239,6 +239,20 @@ describe('a client whose endpoints belong to two clusters', () => {
     expect([(await get)?.path, links.cluster.clusterEpoch]).toEqual(['/s/a', 'ours.1']);
   });
 
+  test('an outage makes a client switch only once the other cluster has half of its endpoints', async () => {
+    const { tree, cluster, time, links } = start([A, B, 'c:1']);
+    tree.watch('/s');
+    await tree.set('/s/a', 'x');
+    cluster.member('c:1').history = OTHER_EPOCH;
+    for (const endpoint of [B, A]) cluster.member(endpoint).crash();
+    await time.advance(60_000);
+    expect(links.cluster.clusterEpoch).toBe('ours.1');
+    cluster.member(B).history = OTHER_EPOCH;
+    cluster.member(B).isDown = false;
+    await time.advance(5_000);
+    expect(links.cluster.clusterEpoch).toBe('other.1');
+  });
+
   test('a client switches to the remaining cluster when its own does not come back', async () => {
     const { tree, cluster, time, links } = start([A, B]);
     await tree.set('/s/a', 'x');
