@@ -155,10 +155,20 @@ export class ServiceRegistration implements api.Registration {
    * Performs the initial registration. Unlike later attempts, a failure is thrown to the caller.
    */
   async start(options: api.CallOptions): Promise<this> {
+    const isSessionShared = this.#connection.sessionManager.id !== undefined;
+    const startMs = this.#deps.time.nowMs();
     try {
       this.#onRegistered(await this.#claim.register(this.#connection, options));
     } catch (error) {
       const failure = this.#isClosing ? clientClosedError() : asRollcallError(error);
+      // A client learns only when it reconnects that the session of earlier registrations expired.
+      const hasExpired = isRollcallError(this.#connection.endError, 'SESSION_EXPIRED');
+      if (isSessionShared && hasExpired && !this.#isClosing) {
+        await this.#renewSession();
+        const elapsedMs = this.#deps.time.nowMs() - startMs;
+        const timeoutMs = options.timeoutMs && Math.max(0, options.timeoutMs - elapsedMs);
+        return this.start({ ...options, timeoutMs });
+      }
       // Clean up in the background, so that the caller does not have to wait for it.
       void this.#end('FAILED', failure);
       throw failure;
@@ -294,7 +304,7 @@ export class ServiceRegistration implements api.Registration {
       await connection.call(plan, options).catch(ignoreErrorCodes('NO_NODE', 'REPLACED'));
     } catch (error) {
       // The session may outlive this registration, so keep trying for as long as it lives.
-      if (!this.#claim.options.static && isRollcallError(error, 'TIMEOUT')) {
+      if (!this.#claim.options.static && isRollcallError(error) && isTransient(error)) {
         const retry = planDeregister({ service, id, incarnation, inSession: true });
         connection.call(retry, { timeoutMs: TIMER_MS_MAX }).catch(() => undefined);
       }

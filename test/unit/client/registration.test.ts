@@ -287,6 +287,27 @@ test('a registration reports by the deadline of S13 that it may be lost, and the
   expect(registration.instance).toMatchObject({ incarnation, weight: 7 });
 });
 
+describe('a session that is kept through an outage', () => {
+  test('a registration that was closed while no member was reachable is removed afterwards', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    cluster.member(A).crash();
+    await Promise.all([registration.close(), time.advance(60_000)]);
+    cluster.member(A).isDown = false;
+    await time.advance(3_000);
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
+  });
+
+  test('a new registration succeeds if the shared session turns out to have expired', async () => {
+    const { cluster, time, register } = await setUpShared();
+    cluster.member(A).crash();
+    await time.advance(60_000);
+    cluster.expireSessions();
+    cluster.member(A).isDown = false;
+    await Promise.all([register().start({}), time.advance(3_000)]);
+    expect([...cluster.catalog.keys()].sort()).toEqual([PATH, '/services/s/other']);
+  });
+});
+
 describe.each(['refuses connections', 'drops packets'])('after a partition that %s', (kind) => {
   /** Returns the time from the end of the partition until the instance is registered again. */
   async function measureRecoveryMs(partitionMs: number, timeoutMs?: number): Promise<number> {
