@@ -96,6 +96,11 @@ export class SessionExpiryWheel {
     return this.#wheel.now;
   }
 
+  /** The clock of the timers, for other timeouts that overload must postpone equally. */
+  get clock(): Pick<CreditedClock, 'instant' | 'getDeadline'> {
+    return this.#wheel;
+  }
+
   /**
    * Returns the time of the session's last heartbeat on the leader's timer clock, or undefined if
    * the session is unknown.

@@ -6,7 +6,8 @@
  *
  * Instances behind one network partition time out, and come back, one after another. So that the
  * instance list does not shrink to one in between, a suspect can be *held*: it stays listed for at
- * most one more session timeout, although `selectSuspects` would not select it.
+ * most one more session timeout, although `selectSuspects` would not select it. Overload postpones
+ * the end of a hold, because it also delays the timeouts and returns of the other instances.
  *
  * An evaluation reads all suspects of a service. To keep the event loop responsive in a mass
  * timeout, a large service is evaluated less often, and services are evaluated round-robin.
@@ -38,6 +39,7 @@ import { EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import { AddressClaimScanner } from './address-claim-scanner.js';
 import type { CheckTimers } from './check-timers.js';
 import type { SessionExpiryWheel } from './expiry-timers.js';
+import type { Instant } from './timer-wheel.js';
 
 /**
  * Interval at which a service's timed-out instances are re-evaluated even without a change event.
@@ -79,7 +81,7 @@ export interface SuspectMonitorDeps {
   readonly state: State;
   readonly sessions: Pick<
     SessionExpiryWheel,
-    'now' | 'isSilent' | 'isOverdue' | 'getLastTouchTime'
+    'now' | 'clock' | 'isSilent' | 'isOverdue' | 'getLastTouchTime'
   >;
   /** The timers of managed instances, which have no session. They run on the same clock. */
   readonly checks: Pick<CheckTimers, 'isSilent' | 'isOverdue' | 'isUnresponsiveSince'>;
@@ -96,7 +98,8 @@ interface Hold {
    * another timed-out instance has just recovered.
    */
   readonly reason: 'cut' | 'probe' | 'recovery';
-  readonly until: number;
+  readonly since: Instant;
+  readonly timeoutMs: number;
   /**
    * Time since which other instances of the service appear to respond to health probes again. Used
    * only when `reason` is `probe`.
@@ -307,7 +310,7 @@ export class SuspectMonitor {
       monitored.dueAt = Math.min(
         monitored.dueAt,
         expiresAt,
-        getNextHoldCheckTime(timer.hold, service),
+        this.#getNextHoldCheckTime(timer.hold, service),
       );
       if (expiresAt <= now || timer.isReplaced) this.#plan(suspect, 'end');
       else if (isServed) return (!suspect.isListed || isNew) && !timer.isPending;
@@ -321,7 +324,7 @@ export class SuspectMonitor {
     previousTimers: MonitoredService['timers'],
   ): MonitoredService['timers'] {
     const { suspects, suspectTimeoutMs } = service;
-    const { now } = this.#deps.sessions;
+    const { now, clock } = this.#deps.sessions;
     const timers = new Map<string, SuspectTimer>();
     for (const suspect of suspects) {
       const timer = previousTimers.get(suspect.path);
@@ -335,20 +338,20 @@ export class SuspectMonitor {
     for (const { path, row, isListed } of suspects) {
       const timer = timers.get(path)!;
       if (isListed && timer.wasSelected)
-        timer.hold = { reason: 'recovery', until: now + row.timeoutMs };
+        timer.hold = { reason: 'recovery', since: clock.instant, timeoutMs: row.timeoutMs };
     }
     return timers;
   }
 
   #startTimer({ path, row, isListed }: SuspectInfo): SuspectTimer {
-    const { now } = this.#deps.sessions;
+    const { now, clock } = this.#deps.sessions;
     const { revision, source, timeoutMs } = row;
     const isInherited = revision <= this.#firstRevision;
     const wasCutOff = this.#cutOff.delete(path);
     const timedOutAt = isInherited ? now - Math.max(0, this.#deps.stampMs() - row.time) : now;
     const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
     const isHeld = isListed && (isInherited || wasCutOff || source === 'probe');
-    const hold = isHeld ? ({ reason, until: now + timeoutMs } as const) : undefined;
+    const hold = isHeld ? ({ reason, since: clock.instant, timeoutMs } as const) : undefined;
     // An instance whose probe timed out is still registered, so no other one replaces it.
     const claims = source === 'probe' ? [] : undefined;
     return {
@@ -376,9 +379,9 @@ export class SuspectMonitor {
     let servedOnceExpired: ReadonlySet<string> | undefined;
     for (const [path, timer] of timers) {
       if (timer.hold === undefined) continue;
-      const { reason, until } = timer.hold;
+      const { reason, since, timeoutMs } = timer.hold;
       let shouldRelease = reason !== 'recovery' && selected.has(path);
-      if (!shouldRelease && until <= sessions.now) {
+      if (!shouldRelease && sessions.clock.getDeadline(since, timeoutMs) <= sessions.now) {
         // The other sessions may have timed out too, with only their expiry still to be committed.
         if (reason === 'cut')
           servedOnceExpired ??= this.#predictServed(service, this.#isOverdue).servedForAnySide;
@@ -400,6 +403,19 @@ export class SuspectMonitor {
     }
     const probeHolds = heldTimersByReason.get('probe') ?? [];
     if (probeHolds.length > 0) this.#releaseProbeHolds(service, probeHolds);
+  }
+
+  /**
+   * Returns when to recheck a hold, which temporarily keeps a timed-out instance listed. Holds that
+   * depend on heartbeats are checked on every tick, because heartbeats produce no events.
+   */
+  #getNextHoldCheckTime(hold: Hold | undefined, { split }: ServiceSnapshot): number {
+    if (hold === undefined) return Number.POSITIVE_INFINITY;
+    const followsHeartbeats =
+      hold.reason === 'probe' || (hold.reason === 'cut' && split !== undefined);
+    return followsHeartbeats
+      ? 0
+      : this.#deps.sessions.clock.getDeadline(hold.since, hold.timeoutMs);
   }
 
   /** Releases the holds of timed-out checks once other instances are known to be responsive. */
@@ -530,17 +546,6 @@ export class SuspectMonitor {
       suspects,
     };
   }
-}
-
-/**
- * Returns when to recheck a hold, which temporarily keeps a timed-out instance listed. Holds that
- * depend on heartbeats are checked on every tick, because heartbeats produce no events.
- */
-function getNextHoldCheckTime(hold: Hold | undefined, { split }: ServiceSnapshot): number {
-  if (hold === undefined) return Number.POSITIVE_INFINITY;
-  const followsHeartbeats =
-    hold.reason === 'probe' || (hold.reason === 'cut' && split !== undefined);
-  return followsHeartbeats ? 0 : hold.until;
 }
 
 function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {

@@ -144,6 +144,9 @@ export class SingleMemberCluster {
   readonly denials: AccessDenial[] = [];
   /** When false, nothing becomes durable, so nothing commits. */
   isPersisting = true;
+  /** When true, the event loop has no idle time. */
+  isSaturated = false;
+  #busyMs = 0;
   #unpersisted: number[] = [];
 
   constructor(tuning: Partial<Tuning> = {}, voters = [VOTER]) {
@@ -168,6 +171,7 @@ export class SingleMemberCluster {
       tree: new Tree({ historyEventsMax, historyBytesMax }),
       appliedAt,
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
+      idleMs: () => this.nowMs - this.#busyMs,
       tuning: fullTuning,
       describeSelf: () => ({
         id: SELF,
@@ -224,6 +228,7 @@ export class SingleMemberCluster {
   advance(ms: number, stepMs = 15): void {
     for (let remainingMs = ms; remainingMs > 0; remainingMs -= stepMs) {
       this.nowMs += Math.min(stepMs, remainingMs);
+      if (this.isSaturated) this.#busyMs += Math.min(stepMs, remainingMs);
       this.core.tick();
       this.turn();
     }

@@ -9,6 +9,7 @@ import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
 import type { SessionId } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
+import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import type { TreeNode } from '../../../src/model/node.js';
 import { lastPathSegment } from '../../../src/model/path.js';
@@ -307,6 +308,45 @@ describe('a partition', () => {
     fleet.start('web', 'x');
     fleet.advance(200);
     expect(fleet.list()).toBe('x');
+  });
+});
+
+describe('a partition while a member is overloaded (M4, S19)', () => {
+  it.each([0, 1_000, 1_500])(
+    'the instance list never shrinks while instances time out, if overload begins after %i ms',
+    (afterMs) => {
+      const fleet = new Fleet();
+      const servers = fleet.start('web', 'abcdef');
+      fleet.advance(1_000);
+      fleet.stopHeartbeats(servers, afterMs);
+      fleet.solo.isSaturated = true;
+      fleet.advance(EXPIRY_POSTPONEMENT_MS_MAX + 2 * SETTLE_MS);
+      expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?d?e?f?', [6]]);
+    },
+  );
+
+  it('suspects stay listed after the first has returned, but only up to the limit', () => {
+    const fleet = new Fleet();
+    fleet.stopHeartbeats(fleet.start('web', 'abcd'), 10_000);
+    fleet.start('web', 'a');
+    fleet.solo.isSaturated = true;
+    fleet.advance(EXPIRY_POSTPONEMENT_MS_MAX);
+    expect(fleet.list()).toBe('ab?c?d?');
+    fleet.advance(SETTLE_MS);
+    expect(fleet.list()).toBe('a');
+  });
+
+  it('the instance list never shrinks while TTL checks time out', () => {
+    const fleet = new Fleet();
+    for (const id of 'abc') {
+      fleet.writeAsOperator(registerManaged(id, { ttlMs: 8_000 }));
+      fleet.advance(1_500);
+    }
+    fleet.takeSizes();
+    fleet.advance(3_700);
+    fleet.solo.isSaturated = true;
+    fleet.advance(EXPIRY_POSTPONEMENT_MS_MAX + 8_000);
+    expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
 });
 
