@@ -21,7 +21,7 @@ export class AddressClaimScanner {
   readonly #state: State;
   readonly #onScanned: ClaimsListener;
   /** The suspects of the current and the next scan. The suspect table bounds their number. */
-  readonly #queued = new Map<SuspectRow, SuspectInfo>();
+  readonly #queued = new Map<SuspectRow, { suspect: SuspectInfo; sinceTime: number }>();
   /** The scan in progress, which yields the cost of each step. */
   #scan: Iterator<number> | undefined;
 
@@ -30,8 +30,9 @@ export class AddressClaimScanner {
     this.#onScanned = onScanned;
   }
 
-  add(suspect: SuspectInfo): void {
-    this.#queued.set(suspect.row, suspect);
+  /** Queues a search of the registrations that were written after the log time `sinceTime`. */
+  add(suspect: SuspectInfo, sinceTime: number): void {
+    this.#queued.set(suspect.row, { suspect, sinceTime });
   }
 
   /** Called once per session tick. */
@@ -47,17 +48,15 @@ export class AddressClaimScanner {
   *#scanQueued(): Generator<number> {
     const byRoot = groupBy([...this.#queued.keys()], ({ path }) => extractNamespaceRoot(path));
     for (const [root, rows] of byRoot) {
-      // Search back two session timeouts rather than one, because a leader change restarts the
-      // session timers.
       const startTime = rows.reduce(
-        (earliestTime, { time, timeoutMs }) => Math.min(earliestTime, time - 2 * timeoutMs),
+        (earliestTime, row) => Math.min(earliestTime, this.#queued.get(row)!.sinceTime),
         Number.POSITIVE_INFINITY,
       );
       const claims = yield* this.#collectClaims(root, startTime);
       for (const row of rows) {
         yield claims.size > 0 ? VISITS_PER_PARSE : 1;
         const claimsAtAddress = claims.size > 0 ? claims.get(addressKey(row)) : undefined;
-        this.#onScanned(this.#queued.get(row)!, claimsAtAddress ?? []);
+        this.#onScanned(this.#queued.get(row)!.suspect, claimsAtAddress ?? []);
         this.#queued.delete(row);
       }
     }

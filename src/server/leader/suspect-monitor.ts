@@ -107,6 +107,14 @@ interface Hold {
   servedAt?: number | undefined;
 }
 
+interface TimeoutProposal {
+  readonly proposedAt: number;
+  /** Time since the session's last heartbeat. Overload or a mass expiry adds to its timeout. */
+  readonly silentMs: number;
+  /** True if the instance is to stay listed, because a partition is likely. */
+  readonly isCutOff: boolean;
+}
+
 interface SuspectTimer {
   /**
    * Revision at which the instance's timeout was recorded. A later timeout of the same instance
@@ -114,6 +122,8 @@ interface SuspectTimer {
    */
   readonly revision: number;
   readonly timedOutAt: number;
+  /** Time from the last heartbeat to the timeout, as far as this leader knows. */
+  readonly silentMs: number;
   hold: Hold | undefined;
   /** True if `selectSuspects` chose the suspect at the last evaluation. */
   wasSelected: boolean;
@@ -158,11 +168,8 @@ export class SuspectMonitor {
    * inherited from a previous leader.
    */
   readonly #firstRevision: number;
-  /**
-   * Maps the path of each expiring instance that is to stay listed, because a partition is likely,
-   * to the time at which its expiry was proposed, oldest first.
-   */
-  readonly #cutOff = new Map<string, number>();
+  /** The instances whose session's expiry has been proposed, by path and oldest first. */
+  readonly #proposals = new Map<string, TimeoutProposal>();
   /** Cached predictions by service path, which all sessions of a mass timeout share. */
   readonly #predictions = new Map<string, Prediction>();
   /** The value of `#reads` at this tick's first session timeout. Undefined if it has had none. */
@@ -207,8 +214,12 @@ export class SuspectMonitor {
   /** Called when a session's expiry is proposed, with the result of `selectServed`. */
   timeoutProposed(session: SessionId, servedPaths: ReadonlySet<string>): void {
     const { state, sessions } = this.#deps;
-    for (const path of state.tree.members.pathsOwnedBy(session)) this.#cutOff.delete(path);
-    for (const path of servedPaths) this.#cutOff.set(path, sessions.now);
+    const proposedAt = sessions.now;
+    const silentMs = proposedAt - sessions.getLastTouchTime(session)!;
+    for (const path of state.tree.members.pathsOwnedBy(session)) {
+      this.#proposals.delete(path);
+      this.#proposals.set(path, { proposedAt, silentMs, isCutOff: servedPaths.has(path) });
+    }
   }
 
   /** Marks the services affected by the applied events for re-evaluation on the next tick. */
@@ -242,9 +253,9 @@ export class SuspectMonitor {
 
   #evictCaches(): void {
     const { now } = this.#deps.sessions;
-    for (const [path, proposedAt] of this.#cutOff) {
+    for (const [path, { proposedAt }] of this.#proposals) {
       if (proposedAt >= now - PROPOSAL_MS_MAX) break;
-      this.#cutOff.delete(path);
+      this.#proposals.delete(path);
     }
     const mayHaveBacklog = this.#readsAtFirstTimeout !== undefined;
     this.#readsAtFirstTimeout = undefined;
@@ -347,16 +358,18 @@ export class SuspectMonitor {
     const { now, clock } = this.#deps.sessions;
     const { revision, source, timeoutMs } = row;
     const isInherited = revision <= this.#firstRevision;
-    const wasCutOff = this.#cutOff.delete(path);
+    const { isCutOff = false, silentMs = timeoutMs } = this.#proposals.get(path) ?? {};
+    this.#proposals.delete(path);
     const timedOutAt = isInherited ? now - Math.max(0, this.#deps.stampMs() - row.time) : now;
     const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
-    const isHeld = isListed && (isInherited || wasCutOff || source === 'probe');
+    const isHeld = isListed && (isInherited || isCutOff || source === 'probe');
     const hold = isHeld ? ({ reason, since: clock.instant, timeoutMs } as const) : undefined;
     // An instance whose probe timed out is still registered, so no other one replaces it.
     const claims = source === 'probe' ? [] : undefined;
     return {
       revision,
       timedOutAt,
+      silentMs,
       hold,
       claims,
       wasSelected: false,
@@ -488,7 +501,9 @@ export class SuspectMonitor {
     const { sessions } = this.#deps;
     const { path, row } = suspect;
     const timer = this.#findTimer(path)!;
-    if (timer.claims === undefined) return this.#claimScanner.add(suspect);
+    // Search back one more session timeout, because a leader change restarts the session timers.
+    if (timer.claims === undefined)
+      return this.#claimScanner.add(suspect, row.time - timer.silentMs - row.timeoutMs);
     const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
     // A newer registration at the same address replaces the timed-out instance only if it kept
     // sending heartbeats. Otherwise it is just another service of the same unreachable server.

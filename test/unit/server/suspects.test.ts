@@ -437,6 +437,17 @@ describe('a registration at the address and port of a suspect', () => {
     },
   );
 
+  it('a timed-out instance is removed if its address and port were taken while overload postponed its expiry', () => {
+    const fleet = new Fleet();
+    fleet.solo.isSaturated = true;
+    fleet.stopHeartbeats(fleet.start('web', 'abc'), 300);
+    fleet.start('billing', 'abc', { address: 'web' });
+    fleet.advance(10_000);
+    fleet.solo.isSaturated = false;
+    fleet.advance(2 * SETTLE_MS);
+    expect(fleet.list()).toBe('');
+  });
+
   it('timed-out instances stay listed when another service at the same address and port times out with them', () => {
     const fleet = new Fleet();
     const servers = [
