@@ -11,7 +11,6 @@ import {
   deriveState,
   SERVICES_ROOT,
 } from '../codec/instance.js';
-import { memoizeWeak } from '../lib/collections/group-by.js';
 import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import type { Instance } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
@@ -54,16 +53,14 @@ export interface AddressClaim {
   readonly claimRevision: Revision;
 }
 
-const getReportedState = memoizeWeak(({ data }: SuspectRow) => {
-  const { state = 'DOWN', tags = {} } = decodeSpec('', '', data) ?? {};
-  return { state, tags };
-});
-
 export class ServiceMembers {
   readonly #state: TreeState;
   /** Cache of decoded instances, which avoids parsing a node's JSON again while it is unchanged. */
   readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
   readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
+  readonly #reportedStates = new WeakMap<SuspectRow, Pick<Instance, 'state' | 'tags'>>();
+  /** Running total of the instances and suspects that were decoded because they were not cached. */
+  decodeCount = 0;
 
   constructor(state: TreeState) {
     this.#state = state;
@@ -82,14 +79,36 @@ export class ServiceMembers {
   }
 
   /**
-   * Yields the instances of the service at this path. They are decoded lazily, and the iterator is
-   * valid until the next change.
+   * Yields the instances of the service at this path, except those whose session has timed out.
+   * They are decoded lazily, and the iterator is valid until the next change.
    */
   *instances(service: string): Iterable<ServiceMember> {
     for (const node of iterateChildren(this.#state.nodes.get(service))) {
-      const member = this.#getMember(node);
+      const member = this.#getUnexpiredMember(node);
       if (member !== undefined) yield member;
     }
+  }
+
+  /**
+   * Fills the caches for a service's suspects, and for its instances up to the first that `isLast`
+   * accepts. Returns false if it stopped because `decodeCount` exceeded `countMax`.
+   */
+  prefetch(service: string, countMax: number, isLast: (member: ServiceMember) => boolean): boolean {
+    for (const row of this.#state.suspects.inService(service)) {
+      this.#getReportedState(row);
+      if (this.decodeCount > countMax) return false;
+    }
+    for (const node of iterateChildren(this.#state.nodes.get(service))) {
+      const member = this.#getUnexpiredMember(node);
+      if (this.decodeCount > countMax) return false;
+      if (member !== undefined && isLast(member)) break;
+    }
+    return true;
+  }
+
+  #getUnexpiredMember(node: NodeRecord): ServiceMember | undefined {
+    const hasTimedOut = this.#state.ownerOf(node)?.placeholderKind === 'loss';
+    return hasTimedOut ? undefined : this.#getMember(node);
   }
 
   /** Returns whether the instance at this path is in the catalog as a suspect. */
@@ -115,7 +134,7 @@ export class ServiceMembers {
       const node = nodes.get(path);
       const isListed =
         node !== undefined && (source === 'session' || this.#getMember(node)?.suspect === true);
-      const { state: ownState, tags } = getReportedState(row);
+      const { state: ownState, tags } = this.#getReportedState(row);
       const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
       const { state } = this.#applyOverride(path, { state: derived });
       return { state, tags, path, row, timedOutAt: time, isListed };
@@ -142,6 +161,17 @@ export class ServiceMembers {
       { ...spec, suspect: true, ...(source === 'probe' && { isProbeSuspect: true }) },
       { stat, ...(override && { override }), ...(extension && { extension }) },
     );
+  }
+
+  #getReportedState(row: SuspectRow): Pick<Instance, 'state' | 'tags'> {
+    let reported = this.#reportedStates.get(row);
+    if (reported === undefined) {
+      const { state = 'DOWN', tags = {} } = decodeSpec('', '', row.data) ?? {};
+      reported = { state, tags };
+      this.#reportedStates.set(row, reported);
+      this.decodeCount++;
+    }
+    return reported;
   }
 
   #getExtension({ path, extension }: SuspectRow): InstanceExtension | undefined {
@@ -190,6 +220,7 @@ export class ServiceMembers {
     if (cacheEntry?.revision !== revision) {
       cacheEntry = { revision, ...decodeMember(node, extension) };
       this.#decoded.set(node, cacheEntry);
+      this.decodeCount++;
     }
     return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
   }

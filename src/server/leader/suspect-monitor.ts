@@ -52,6 +52,11 @@ const EVALUATE_EVERY_MS = 1_000;
  * the expiries of sessions. Services that do not fit into this budget wait for the next tick.
  */
 const READS_PER_TICK = 4_000;
+/**
+ * Maximum number of uncached records that the monitor decodes per tick, which takes about 40 ms. A
+ * service that has more is read once they are all cached.
+ */
+const DECODES_PER_TICK = 4_000;
 /** The fixed cost of evaluating a service, counted as this many instance reads. */
 const READS_PER_SERVICE = 8;
 /**
@@ -177,6 +182,7 @@ export class SuspectMonitor {
   readonly #claimScanner: AddressClaimScanner;
   /** Running total of instance records read, used to limit the work per tick. */
   #reads = 0;
+  #remainingDecodes = DECODES_PER_TICK;
 
   constructor(deps: SuspectMonitorDeps) {
     this.#deps = deps;
@@ -204,6 +210,7 @@ export class SuspectMonitor {
       if (prediction === undefined || prediction.until < timedOutAt) {
         if (this.#reads - this.#readsAtFirstTimeout >= READS_PER_TICK) return undefined;
         prediction = this.#predict(service);
+        if (prediction === undefined) return undefined;
         this.#predictions.set(service, prediction);
       }
       if (prediction.served.has(path)) servedPaths.add(path);
@@ -238,17 +245,22 @@ export class SuspectMonitor {
 
   /** Called once per session tick. */
   tick(): void {
-    const { members } = this.#deps.state.tree;
     this.#evictCaches();
-    if (!members.hasSuspects && this.#services.size === 0) return this.#claimScanner.tick();
+    this.#updateServices();
+    for (const suspect of this.#evaluateDue()) this.#listUnlessReplaced(suspect);
+    this.#claimScanner.tick();
+    this.#proposePlanned();
+    this.#remainingDecodes = DECODES_PER_TICK;
+  }
+
+  #updateServices(): void {
+    const { members } = this.#deps.state.tree;
+    if (!members.hasSuspects && this.#services.size === 0) return;
     const paths = new Set(members.servicesWithSuspects());
     for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
     for (const path of paths)
       if (!this.#services.has(path))
         this.#services.set(path, { timers: new Map(), dueAt: 0, pausedUntil: 0, planned: [] });
-    for (const suspect of this.#evaluateDue()) this.#listUnlessReplaced(suspect);
-    this.#claimScanner.tick();
-    this.#proposePlanned();
   }
 
   #evictCaches(): void {
@@ -264,9 +276,10 @@ export class SuspectMonitor {
       if (until <= now) this.#predictions.delete(path);
   }
 
-  #predict(path: string): Prediction {
+  #predict(path: string): Prediction | undefined {
     const readsBefore = this.#reads;
     const service = this.#readService(path);
+    if (service === undefined) return undefined;
     const served =
       service.suspectTimeoutMs === 0
         ? new Set<string>()
@@ -287,7 +300,7 @@ export class SuspectMonitor {
     const readsMax = this.#reads + READS_PER_TICK;
     const toList: SuspectInfo[][] = [];
     for (const [path, monitored] of [...this.#services]) {
-      if (this.#reads >= readsMax) break;
+      if (this.#reads >= readsMax || this.#remainingDecodes < 0) break;
       if (monitored.dueAt > now || monitored.pausedUntil > now) continue;
       this.#services.delete(path);
       this.#services.set(path, monitored);
@@ -303,7 +316,8 @@ export class SuspectMonitor {
   #evaluate(path: string, monitored: MonitoredService): SuspectInfo[] {
     const { now } = this.#deps.sessions;
     const readsBefore = this.#reads;
-    const service = this.#readService(path);
+    const service = this.#readService(path, { hasChanged: monitored.dueAt === 0 });
+    if (service === undefined) return [];
     const previousTimers = monitored.timers;
     monitored.timers = this.#updateTimers(service, previousTimers);
     const selected = toPathSet(selectSuspects(this.#instances(path), service.suspects, service));
@@ -475,10 +489,8 @@ export class SuspectMonitor {
       const { path, state, tags } = instance;
       if (isSilent(instance)) suspects.push({ path, state, tags, timedOutAt });
       else responsive.push(instance);
-      // Fast path: without a traffic split or a minimum, one healthy instance means that no
-      // timed-out instance is served, so the rest need not be read.
-      const needsOnlyOneHealthy = split === undefined && service.minimumHealthy === 0;
-      if (needsOnlyOneHealthy && responsive.at(-1) === instance && isHealthy(instance)) break;
+      if (needsOnlyOneHealthy(service) && responsive.at(-1) === instance && isHealthy(instance))
+        break;
     }
     const servedForService = toPathSet(selectSuspects(responsive, suspects, service));
     if (split === undefined) return { servedForService, servedForAnySide: servedForService };
@@ -548,19 +560,36 @@ export class SuspectMonitor {
     }
   }
 
-  #readService(path: string): ServiceSnapshot {
+  /** Returns undefined if the service has more uncached records than this tick can decode. */
+  #readService(path: string, { hasChanged = true } = {}): ServiceSnapshot | undefined {
     const node = this.#deps.state.tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    const policy = { split: parseSplit(settings), minimumHealthy: settings.minimumHealthy };
+    if (hasChanged && !this.#prefetch(path, policy)) return undefined;
     const suspects = this.#deps.state.tree.members.suspects(path);
     this.#reads += READS_PER_SERVICE + suspects.length;
     return {
       path,
-      split: parseSplit(settings),
-      minimumHealthy: settings.minimumHealthy,
+      ...policy,
       suspectTimeoutMs: getSuspectTimeoutMs(settings.fields),
       suspects,
     };
   }
+
+  #prefetch(path: string, policy: SuspectPolicy): boolean {
+    const { members } = this.#deps.state.tree;
+    const countMax = members.decodeCount + this.#remainingDecodes;
+    const isLast = (instance: ServiceMember) =>
+      needsOnlyOneHealthy(policy) && isHealthy(instance) && !this.#isSilent(instance);
+    const isComplete = members.prefetch(path, countMax, isLast);
+    this.#remainingDecodes = countMax - members.decodeCount;
+    return isComplete;
+  }
+}
+
+/** Returns whether one healthy instance rules out all suspects, so that the rest need not be read. */
+function needsOnlyOneHealthy({ split, minimumHealthy }: SuspectPolicy): boolean {
+  return split === undefined && minimumHealthy === 0;
 }
 
 function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {

@@ -1,5 +1,5 @@
 /** Tests that the leader spreads the work of a mass expiry over its ticks, by counting that work. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { register } from '../../support/state/driver.js';
 import { SingleMemberCluster } from './support.js';
 
@@ -43,6 +43,15 @@ describe('a mass expiry', () => {
     const readsPerTick = countPerTick(solo, 30, () => reads.mock.calls.length);
     expect(Math.max(...readsPerTick)).toBeLessThan(900);
     expect(solo.sessionEndCauses).toHaveLength(3);
+  });
+
+  it('parses the instances of one large service over several ticks', () => {
+    const solo = createFleet({ sessions: 14, instancesEach: 500, services: 1 });
+    const parse = vi.spyOn(JSON, 'parse');
+    onTestFinished(() => parse.mockRestore());
+    const parsesPerTick = countPerTick(solo, 60, () => parse.mock.calls.length);
+    expect(Math.max(...parsesPerTick)).toBeLessThan(5_000);
+    expect(solo.sessionEndCauses).toHaveLength(14);
   });
 
   it('unlists no instance, even if it takes longer than the session timeout (M4)', () => {
