@@ -198,6 +198,20 @@ describe('a session stream', () => {
     expect(harness.time.nowMs() - closedAt).toBeGreaterThan(200);
   });
 
+  it('no grace period starts for a client that announces its move to another member (G2)', async () => {
+    const stream = harness.stream();
+    await openSession(stream, 250);
+    stream.send({ operations: [{ id: 50, seq: 1, create: { path: '/moving', kind: 1 } }] });
+    await stream.response(50);
+    stream.send({ leaving: true });
+    stream.end();
+    await stream.items.end();
+    for (let advancedMs = 0; advancedMs < 1_500; advancedMs += 50) {
+      await harness.time.advance(50);
+      expect((await harness.call(services.Tree.Get, { path: '/moving' })).node).toBeDefined();
+    }
+  });
+
   it('a watch on a session stream delivers no events after unwatch', async () => {
     const stream = harness.stream();
     stream.send({ operations: [{ id: 60, watch: { path: '/s7', scope: 2 } }] });
