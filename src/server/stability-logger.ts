@@ -33,15 +33,15 @@ interface StabilitySource {
 export class StabilityLogger {
   readonly #logger: Logger;
   readonly #leaderChanges: LeaderChangeLogger;
+  readonly #massExpiry: MassExpiryLogger;
   readonly #overload = new SustainedCondition();
   readonly #postponement = new SustainedCondition();
   #shedBeforeOverload = 0;
-  #expiriesBeforeWindow = 0;
-  #expiryWindowStartMs: number | undefined;
 
   constructor(logger: Logger) {
     this.#logger = logger;
     this.#leaderChanges = new LeaderChangeLogger(logger);
+    this.#massExpiry = new MassExpiryLogger(logger);
   }
 
   /** Duration of the current overload, or 0 if there is none or it is too short to be logged. */
@@ -54,7 +54,7 @@ export class StabilityLogger {
     this.#leaderChanges.tick(source, nowMs);
     this.#logOverload(overload.isOverloaded, clients.handshakes.shedCount, nowMs);
     this.#logPostponement(leading.isPostponingExpiry, nowMs);
-    this.#logMassExpiry(leading.sessionExpiries, nowMs);
+    this.#massExpiry.tick(leading.sessionExpiries, nowMs);
   }
 
   #logOverload(isOverloaded: boolean, shedCount: number, nowMs: number): void {
@@ -88,18 +88,38 @@ export class StabilityLogger {
         'this member no longer postpones expiry',
       );
   }
+}
 
-  /** Sums expiries over a window that starts with the first, so that a burst is not split. */
-  #logMassExpiry(expiries: number, nowMs: number): void {
-    const sessions = expiries - this.#expiriesBeforeWindow;
-    if (sessions === 0) return;
-    this.#expiryWindowStartMs ??= nowMs;
-    const withinMs = Math.round(nowMs - this.#expiryWindowStartMs);
-    if (withinMs < MASS_EXPIRY_WINDOW_MS) return;
-    this.#expiryWindowStartMs = undefined;
-    this.#expiriesBeforeWindow = expiries;
-    if (sessions >= MASS_EXPIRY_SESSIONS_MIN)
-      this.#logger.warn({ event: 'expiry.mass', sessions, withinMs }, 'many sessions expired');
+/**
+ * Detects a mass expiry with a sliding window, and logs it one window later, so that the line
+ * includes the rest of the burst.
+ */
+class MassExpiryLogger {
+  readonly #logger: Logger;
+  /** The ticks with expiries. They span at most two windows. */
+  #samples: { readonly atMs: number; readonly totalBefore: number }[] = [];
+  #total = 0;
+  #detectedAtMs: number | undefined;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  tick(total: number, nowMs: number): void {
+    if (total > this.#total) this.#samples.push({ atMs: nowMs, totalBefore: this.#total });
+    this.#total = total;
+    const windowStartMs = (this.#detectedAtMs ?? nowMs) - MASS_EXPIRY_WINDOW_MS;
+    this.#samples = this.#samples.filter(({ atMs }) => atMs >= windowStartMs);
+    const [first] = this.#samples;
+    if (first === undefined) return;
+    const sessions = total - first.totalBefore;
+    if (sessions < MASS_EXPIRY_SESSIONS_MIN) return;
+    this.#detectedAtMs ??= nowMs;
+    if (nowMs - this.#detectedAtMs < MASS_EXPIRY_WINDOW_MS) return;
+    this.#samples = [];
+    this.#detectedAtMs = undefined;
+    const withinMs = Math.round(nowMs - first.atMs);
+    this.#logger.warn({ event: 'expiry.mass', sessions, withinMs }, 'many sessions expired');
   }
 }
 

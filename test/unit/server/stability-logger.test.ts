@@ -78,6 +78,21 @@ it('logs a mass expiry in one line, and ignores a low rate of expiries', () => {
   expect(warnings).toEqual([{ event: 'expiry.mass', sessions: 2_000, withinMs: 10_000 }]);
 });
 
+it.each([60, 110])(
+  'logs a whole mass expiry that begins with %i sessions, nine seconds after an unrelated one',
+  (first) => {
+    const { parts, warnings, advance } = setUp();
+    parts.leading.sessionExpiries++;
+    advance(9_000);
+    parts.leading.sessionExpiries += first;
+    advance(2_000);
+    parts.leading.sessionExpiries += 130 - first;
+    advance(30_000);
+    // The unrelated expiry counts if it is still in the window when the threshold is reached.
+    expect(warnings).toMatchObject([{ event: 'expiry.mass', sessions: first < 100 ? 130 : 131 }]);
+  },
+);
+
 it('only the leader counts an expired session', () => {
   const trio = new ThreeMemberCluster();
   trio.connect(trio.followers[0]!).open(1);
