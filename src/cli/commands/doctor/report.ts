@@ -355,7 +355,7 @@ type MachineFinding = Omit<Finding, 'subject'>;
 const UNDIAGNOSED_FINDING = {
   check: 'members',
   level: 'warning',
-  hint: 'try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission',
+  hint: 'try again; after a timeout, look for overload in the events or the log of the member; otherwise upgrade it if it is older than this CLI, or use a role with the "operate" permission',
 } as const;
 
 function checkMachines(members: readonly DiagnosedMember[]): Finding[] {
@@ -387,9 +387,9 @@ function checkMachine({ member, diagnostics, diagnosticsError }: DiagnosedMember
     .map((finding) => ({ ...finding, subject }));
 }
 
-function checkDisk({ disk }: MemberDiagnostics): MachineFinding[] {
+function checkDisk({ disk, load }: MemberDiagnostics): MachineFinding[] {
   const { writesMs, error, freeBytes, totalBytes = 0 } = disk;
-  const latencyFindings = checkDiskLatency(writesMs, error);
+  const latencyFindings = checkDiskLatency(writesMs, error, load.overloadedMs > 0);
   if (freeBytes === undefined) return latencyFindings;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
   if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return latencyFindings;
@@ -401,7 +401,11 @@ function checkDisk({ disk }: MemberDiagnostics): MachineFinding[] {
   ];
 }
 
-function checkDiskLatency(writesMs: readonly number[], writeError: string): MachineFinding[] {
+function checkDiskLatency(
+  writesMs: readonly number[],
+  writeError: string,
+  isOverloaded: boolean,
+): MachineFinding[] {
   const hint =
     'check what else writes to this disk (`iostat -x 1`), and put the data directory on a dedicated local SSD';
   if (writeError !== '') {
@@ -413,7 +417,10 @@ function checkDiskLatency(writesMs: readonly number[], writeError: string): Mach
   if (medianMs < WRITE_SLOW_MS && longestMs < WRITE_STALLED_MS) return [];
   const message = `a small synced write takes ${Math.round(medianMs)} ms (median), and up to ${Math.round(longestMs)} ms`;
   const level = longestMs < WRITE_STALLED_MS ? 'warning' : 'broken';
-  return [{ check: 'disk', level, message, hint }];
+  // The writes are timed on the event loop, so they include the wait for it.
+  const overloadHint =
+    'the overload of this member also delays the test writes, so resolve it first and check again';
+  return [{ check: 'disk', level, message, hint: isOverloaded ? overloadHint : hint }];
 }
 
 function checkFileDescriptors({

@@ -212,6 +212,12 @@ it('`rollcall doctor` reports an unreachable member as broken, and warns that on
   );
 });
 
+it('`rollcall doctor` does not blame the disk for slow test writes of an overloaded member', () => {
+  const diagnostics = { load: { overloadedMs: 40_000 }, disk: { writesMs: [50, 98, 148] } };
+  const { lines, hints } = collectFindings(member('r3', diagnostics));
+  expect(hints[lines.findIndex((line) => line.startsWith('warning disk'))]).toMatch(/overload/);
+});
+
 it('`rollcall doctor` warns about a reachable member that returns no diagnostics, and does not report its machine checks as passed', () => {
   const thirdMember = member('r3', {}, null);
   const reachableMember = { ...thirdMember, member: { ...thirdMember.member, role: 'follower' } };
@@ -222,7 +228,7 @@ it('`rollcall doctor` warns about a reachable member that returns no diagnostics
     ]
   `);
   expect(hints[0]).toMatchInlineSnapshot(
-    `"try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission"`,
+    `"try again; after a timeout, look for overload in the events or the log of the member; otherwise upgrade it if it is older than this CLI, or use a role with the "operate" permission"`,
   );
   expect(
     formatReport(
