@@ -12,6 +12,7 @@ import { TestCluster, type TestClusterOptions } from './cluster.js';
 import { issueMemberCertificate, mintAuthority } from './credentials.js';
 import { divergeMember } from './diverge-member.js';
 import type { ScrapeTarget } from './monitoring.js';
+import { OVERLOADABLE, overloadMember } from './overload.js';
 import { RawStream } from './raw-stream.js';
 
 export interface AlertScenario {
@@ -61,7 +62,8 @@ export function lostQuorumScenario(members: TestCluster): AlertScenario {
 export async function startAlertClusters(): Promise<AlertClusters> {
   // Start the clusters one at a time, because startup is the most CPU-intensive phase.
   const [lost, thin, busy] = [await start(3), await start(3), await start(5)];
-  const clustersByName = { lost, thin, busy, full: await startWithConnectionLimit() };
+  const overloaded = await startWithLongTimeout({ members: 1, launch: OVERLOADABLE });
+  const clustersByName = { lost, thin, busy, overloaded, full: await startWithConnectionLimit() };
   const aged = await startWithExpiringCertificate();
   const targets = Object.entries(clustersByName).map(([name, members]) =>
     toScrapeTarget(name, members),
@@ -93,6 +95,7 @@ export async function startAlertClusters(): Promise<AlertClusters> {
     slowSubscriberScenario(clustersByName.full),
     connectionLimitScenario(clustersByName.full),
     expiringTokenScenario(clustersByName.full),
+    overloadScenario(clustersByName.overloaded),
     ...aged.scenarios,
   ];
   return { targets: [...targets, aged.target], scenarios: serializePerCluster(scenarios) };
@@ -217,6 +220,11 @@ function connectionLimitScenario(members: TestCluster): AlertScenario {
     return () => Promise.all(clients.map((client) => client.close()));
   };
   return { alert: 'RollcallNearLimit', cluster: 'full', receiver: 'desk', trigger };
+}
+
+function overloadScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => overloadMember(members, 'r1');
+  return { alert: 'RollcallMemberOverloaded', cluster: 'overloaded', receiver: 'desk', trigger };
 }
 
 function expiringTokenScenario(members: TestCluster): AlertScenario {
