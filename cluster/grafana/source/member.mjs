@@ -112,6 +112,28 @@ export const MEMBER_DASHBOARD = {
       ],
       unit: 'bytes',
     }),
+    heading('Overload'),
+    graph({
+      title: 'Overload and postponed expiry',
+      description:
+        'As a fraction of the time. While any member is overloaded, the leader postpones each expiry by up to 30 s.',
+      queries: [
+        [`avg_over_time(rollcall_overloaded{${MEMBER_SELECTOR}}[2m])`, '{{instance}} overloaded'],
+        [
+          'sum by (cluster) (rate(rollcall_expiry_postponed_seconds_total{job="rollcall", cluster=~"$cluster"}[$__rate_interval]))',
+          'expiry postponed in the cluster',
+        ],
+      ],
+      unit: 'percentunit',
+      levels: thresholds(['green'], ['orange', 0.5]),
+    }),
+    graph({
+      title: 'Rejected session handshakes',
+      description:
+        'Requests to open or attach a session that found the queue full. Clients retry them.',
+      queries: [[rate('rollcall_handshakes_shed_total'), 'rejected']],
+      unit: 'reqps',
+    }),
     heading('Process'),
     graph({
       title: 'CPU usage',
