@@ -247,8 +247,15 @@ groups:
           runbook: docs/operations/runbook.md#rollcallcallersbehind
 
       - alert: RollcallMemberOverloaded
-        # The gauge flaps near the threshold, so it is averaged.
-        expr: avg_over_time(rollcall_overloaded{job="rollcall"}[2m]) > 0.5
+        # The gauge flaps near the threshold, so it is averaged. Scrapes of a severely overloaded
+        # member time out, but its peers still reach it, and the leader postpones expiry.
+        expr: >-
+          avg_over_time(rollcall_overloaded{job="rollcall"}[2m]) > 0.5
+          or (
+            up{job="rollcall"} == 0
+            and on (cluster) rate(rollcall_expiry_postponed_seconds_total{job="rollcall"}[2m]) > 0.5
+            unless on (cluster) rollcall_members_missing{job="rollcall"} > 0
+          )
         for: 3m
         labels: { severity: ticket }
         annotations:

@@ -337,6 +337,28 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallMemberOverloaded", alertstate="firing", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
       - *quiet
 
+  - name: RollcallMemberOverloaded fires for a member that is too overloaded to be scraped, and not for other scrape failures
+    interval: 15s
+    input_series:
+      - { series: 'up{job="rollcall", cluster="overloaded", instance="r1"}', values: '0x40 1x90' }
+      - { series: 'up{job="rollcall", cluster="overloaded", instance="r2"}', values: '1x130' }
+      - { series: 'rollcall_expiry_postponed_seconds_total{job="rollcall", cluster="overloaded", instance="r2"}', values: '0+15x40 600x90' }
+      - { series: 'rollcall_members_missing{job="rollcall", cluster="overloaded", instance="r2"}', values: '0x130' }
+      - { series: 'up{job="rollcall", cluster="idle", instance="r1"}', values: '0x40 1x90' }
+      - { series: 'up{job="rollcall", cluster="idle", instance="r2"}', values: '1x130' }
+      - { series: 'rollcall_expiry_postponed_seconds_total{job="rollcall", cluster="idle", instance="r2"}', values: '0x130' }
+      - { series: 'rollcall_members_missing{job="rollcall", cluster="idle", instance="r2"}', values: '0x130' }
+      - { series: 'up{job="rollcall", cluster="crashed", instance="r1"}', values: '0x40 1x90' }
+      - { series: 'up{job="rollcall", cluster="crashed", instance="r2"}', values: '1x130' }
+      - { series: 'rollcall_expiry_postponed_seconds_total{job="rollcall", cluster="crashed", instance="r2"}', values: '0+15x40 600x90' }
+      - { series: 'rollcall_members_missing{job="rollcall", cluster="crashed", instance="r2"}', values: '1x40 0x90' }
+    promql_expr_test:
+      - eval_time: 8m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallMemberOverloaded", alertstate="firing", cluster="overloaded", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
+      - *quiet
+
   - name: RollcallStateDiverged fires after a digest mismatch
     interval: 15s
     input_series:
