@@ -68,6 +68,7 @@ export interface RequestHeader {
   /** The request's sequence number within its session, or 0 for a request without a session. */
   readonly seq: number;
   readonly timeoutMs: number;
+  readonly proposalTimeoutMs?: number;
 }
 
 export interface CallerInfo {
@@ -95,12 +96,20 @@ export function revisionResponse({ revision }: SuccessDelivery) {
 
 export function toWriteRequest(
   body: CommandBody | RollcallError,
-  { id, seq, timeoutMs }: RequestHeader,
+  { id, seq, timeoutMs, proposalTimeoutMs }: RequestHeader,
 ): WriteRequest | RollcallError {
   if (body instanceof RollcallError) return body;
   const validationError = validateBody(body);
   if (validationError !== undefined) return validationError;
-  return { type: 'write', id, seq, timeoutMs, kind: body.kind, body: encodeBody(body) };
+  return {
+    type: 'write',
+    id,
+    seq,
+    timeoutMs,
+    proposalTimeoutMs,
+    kind: body.kind,
+    body: encodeBody(body),
+  };
 }
 
 /**

@@ -157,6 +157,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     action: field.oneOf('timeout', 'deregister'),
   },
   reviewInstance: { path: FULL_PATH },
+  cancel: {},
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

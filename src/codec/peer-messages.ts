@@ -10,6 +10,7 @@ import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-type
 import { CHECK_ID_BYTES_MAX, PATH_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { CallCount, CheckHeartbeat } from '../model/peer-messages.js';
 import {
+  type MemberTime,
   PEER_AUTH_MODES,
   type PeerHello,
   type PeerMessage,
@@ -31,7 +32,7 @@ import {
 import { listOf, structCodec, taggedUnionCodec } from './struct-codec.js';
 
 /** The peer protocol version. Increment it for every change that older members cannot read. */
-export const PEER_PROTOCOL_VERSION = 7;
+export const PEER_PROTOCOL_VERSION = 8;
 
 export function encodeHello(hello: PeerHello): Uint8Array {
   const writer = new ByteWriter(128);
@@ -233,6 +234,8 @@ const BATCH: Field<EntryBatch> = {
   },
 };
 
+const MEMBER_TIME = structCodec<MemberTime>({ boot: COUNT, ms: COUNT });
+
 const SESSIONS = listOf(structCodec<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
 
 const CHECK_HEARTBEAT = structCodec<CheckHeartbeat>({
@@ -248,11 +251,18 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
     read: (reader) => ({ type: 'raft', message: readMessage(reader) }),
   },
-  forward: { boot: COUNT, first: COUNT, batch: BATCH },
+  forward: {
+    boot: COUNT,
+    first: COUNT,
+    batch: BATCH,
+    sentAt: MEMBER_TIME,
+    timeoutsMs: listOf(COUNT),
+  },
   forwardReply: { boot: COUNT, next: COUNT, accepting: FLAG },
   sessionReport: { number: COUNT, touched: SESSIONS, closed: SESSIONS },
   sessionReportReply: { number: COUNT, term: COUNT, committed: COUNT, refused: listOf(COUNT) },
   status: {
+    time: MEMBER_TIME,
     id: TEXT,
     name: TEXT,
     role: oneOf('leader', 'follower', 'candidate', 'learner', 'quarantined'),
@@ -289,6 +299,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     },
   },
   membership: {
+    deadline: MEMBER_TIME,
     number: COUNT,
     request: { write: (writer, request) => encodeRequest(request, writer), read: readRequest },
   },
@@ -311,7 +322,7 @@ export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): voi
 export function estimateBytes(message: PeerMessage): number {
   switch (message.type) {
     case 'forward':
-      return 32 + message.batch.bytes.length + 3 * message.batch.count;
+      return 48 + message.batch.bytes.length + 6 * message.batch.count;
     case 'sessionReport':
       return 32 + 12 * (message.touched.length + message.closed.length);
     case 'checkHeartbeats':
@@ -343,5 +354,7 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
   const message = PEER_MESSAGE.read(reader);
   if (message.type === 'forward' && !Number.isSafeInteger(message.first + message.batch.count))
     reader.fail('request number out of range');
+  if (message.type === 'forward' && message.timeoutsMs.length !== message.batch.count)
+    reader.fail('the number of timeouts differs from the number of commands');
   return message;
 }

@@ -216,6 +216,12 @@ export interface StreamOperation {
   readonly seq: number;
   /** Request timeout in milliseconds. Default (0): 5000. */
   readonly timeoutMs: number;
+  /**
+   * For a write: the time in milliseconds after which it must no longer enter the log, because the
+   * client's own caller has given up. It then fails with TIMEOUT, and its `seq` stays unused.
+   * `timeout_ms` always has this effect too.
+   */
+  readonly proposalTimeoutMs: number;
   readonly open: OpenSessionRequest | undefined;
   readonly attach: AttachRequest | undefined;
   readonly close: CloseSessionRequest | undefined;

@@ -155,6 +155,14 @@ export interface Skip {
 }
 
 /**
+ * A no-op that the leader appends in place of a forwarded write whose deadline has passed or whose
+ * client is gone. It consumes the write's request number, but no session sequence number.
+ */
+interface Cancel {
+  readonly kind: 'cancel';
+}
+
+/**
  * Placeholder for a write that the access rules denied. It omits the write's body, consumes its
  * sequence number, and yields the stored rejection as its result.
  */
@@ -356,6 +364,7 @@ export type CommandBody =
   | DetachSession
   | ExpireSession
   | Skip
+  | Cancel
   | RejectCommand
   | Register
   | UpdateInstance

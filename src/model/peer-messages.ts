@@ -47,6 +47,12 @@ export interface PeerHello {
   readonly remembered?: RememberedProgress | undefined;
 }
 
+/** A reading of one member's monotonic clock. Readings from different boots are not comparable. */
+export interface MemberTime {
+  readonly boot: number;
+  readonly ms: number;
+}
+
 /**
  * A batch of client commands that a member forwards to the leader. They have consecutive request
  * numbers, starting at `first`.
@@ -56,6 +62,10 @@ export interface Forward {
   readonly boot: number;
   readonly first: number;
   readonly batch: EntryBatch;
+  /** A lower bound of the leader's clock when the message was sent. */
+  readonly sentAt: MemberTime;
+  /** For each command, how long after `sentAt` the leader may append it. 0 cancels it. */
+  readonly timeoutsMs: readonly number[];
 }
 
 /**
@@ -186,6 +196,8 @@ export function allowsUnauthenticatedPeers(authMode: string): boolean {
  */
 export interface MemberStatus extends MemberDescription {
   readonly type: 'status';
+  /** The member's clock, in which its peers express the deadlines of their requests to it. */
+  readonly time: MemberTime;
   /**
    * The member's Raft role. `quarantined` means that its disk was damaged, and it does not vote
    * until it has refetched its state.
@@ -260,6 +272,8 @@ export interface MembershipRequestMessage {
   readonly type: 'membership';
   readonly number: number;
   readonly request: MembershipRequest;
+  /** The time on the leader's clock from which it must reject the request. */
+  readonly deadline: MemberTime;
 }
 
 export interface MembershipReply {

@@ -330,6 +330,8 @@ export interface WriteRequest extends RequestBase {
    */
   readonly body: Uint8Array;
   readonly seq: number;
+  /** If positive and less than `timeoutMs`, the time within which a leader must append it. */
+  readonly proposalTimeoutMs?: number | undefined;
   /** For access rule changes: the risks that the client has explicitly confirmed. */
   readonly accepts?: ConfirmedRisks;
 }

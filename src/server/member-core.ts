@@ -46,6 +46,7 @@ import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector
 import { PeerOutbox, Peers, placeholderStatus, SlowReaders } from './peers.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
 import type { Tuning } from './tuning-parameters.js';
+import { MemberClocks } from './writes/member-clocks.js';
 import {
   OriginQueue,
   type Proposer,
@@ -117,6 +118,7 @@ export class Core {
     return {
       ...describeSelf(),
       type: 'status',
+      time: this.parts.clocks.now(),
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
       disk: this.parts.leadership.isDiskStalled ? 'stalled' : 'ok',
       hasClients: this.parts.clients.connections.size > 0,
@@ -285,8 +287,9 @@ export class Core {
    * and the peer may just have loaded its state.
    */
   connected(peer: MemberId): void {
-    const { digestMarkers, changes, raft } = this.parts;
+    const { digestMarkers, changes, raft, outgoing } = this.parts;
     digestMarkers.requestSoon();
+    outgoing.send(peer, this.status());
     if (peer === raft.leader) changes.rewind();
   }
 
@@ -357,8 +360,8 @@ export class Core {
     let install: Ready['install'];
     for (let hasMoreWork = hasWork; hasMoreWork; hasMoreWork = leadership.syncWithRaft()) {
       leading.flushProposals();
-      writeAdmission.admitQueued();
-      forwarding.dispatch();
+      writeAdmission.admitQueued(this.#nowMs);
+      forwarding.dispatch(this.#nowMs);
       clients.reads.requestReadIndex();
       rounds.startNext(this.#nowMs);
       for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {
@@ -556,7 +559,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     stampMs,
     propose: (batch) => integrity.divergence === undefined && append(batch),
   };
-  const leading = new LeaderDuties({ proposer, state, clock, log, rounds, outgoing }, tuning);
+  const leading = new LeaderDuties({ ...baseParts, proposer, clock, log }, tuning);
   const digestMarkers = new DigestMarkerScheduler({ proposer, state, propose: append });
 
   const isUnhealthy = (): boolean => integrity.divergence !== undefined || leadership.isDiskStalled;
@@ -613,16 +616,16 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
 function createMembershipComponents(
   { self, boot, tuning, clock }: CoreOptions,
   { status }: CoreCallbacks,
-  { raft, peers, state, outgoing }: ReturnType<typeof createBaseParts>,
+  { raft, peers, state, outgoing, clocks }: ReturnType<typeof createBaseParts>,
   upgrades: ClusterUpgrades,
 ) {
   const upgrade: MembershipChangesDeps['upgrade'] = (request, respond) =>
     upgrades.handleRequest(request, respond);
-  const membershipDeps = { raft, peers, state, clock, outgoing, status, upgrade };
+  const membershipDeps = { raft, peers, state, clock, clocks, outgoing, status, upgrade };
   const memberChanges = new MemberChanges(self, membershipDeps, tuning);
   const membershipForwarder = new MembershipRequestForwarder(
     { self, boot },
-    { raft, peers, clock, outgoing },
+    { raft, peers, clock, clocks, outgoing },
   );
   return { memberChanges, membershipForwarder };
 }
@@ -641,7 +644,8 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const writeAdmission = new WriteAdmission(changes);
   const rounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
-  const forwarding = new WriteForwarder({ raft, changes, outgoing }, tuning);
+  const clocks = new MemberClocks({ self, boot, clock, peers });
+  const forwarding = new WriteForwarder({ raft, changes, clocks, outgoing }, tuning);
   const recent = new RecentEvents(state, clock.wallMs());
   const readers = new SlowReaders(clock, peers);
   return {
@@ -653,6 +657,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     writeAdmission,
     rounds,
     proposals,
+    clocks,
     forwarding,
     recent,
     readers,

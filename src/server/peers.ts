@@ -178,6 +178,9 @@ export class Peers {
   recordStatus(from: MemberId, status: MemberStatus, nowMs: number): void {
     if (status.id !== from) return;
     const previousStatus = this.#statuses.get(from);
+    // A status from an earlier connection can arrive after a newer one.
+    const previousTime = previousStatus?.status.time;
+    if (previousTime?.boot === status.time.boot && previousTime.ms > status.time.ms) return;
     if (previousStatus === undefined) this.#pruneUnconfigured();
     const wasDiscovered = this.#discoveredAddresses.delete(from);
     if (wasDiscovered || previousStatus?.status.peerAddress !== status.peerAddress)
@@ -283,6 +286,7 @@ export class Peers {
 export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): MemberStatus {
   return {
     type: 'status',
+    time: { boot: 0, ms: 0 },
     id,
     name,
     peerAddress,

@@ -309,10 +309,11 @@ function admitSequenceNumber(
   session: SessionRecord,
   bodyHash: number,
 ): CommandResult | undefined {
-  const { seq, ackedSeq } = applyContext.envelope;
+  const { kind, seq, ackedSeq } = applyContext.envelope;
   session.trim(ackedSeq);
   if (seq <= session.lastSeq) return replayStoredOutcome(applyContext, session, bodyHash);
-  if (seq > session.lastSeq + 1)
+  // A client that closes its session does not resend the writes that were cancelled before.
+  if (seq > session.lastSeq + 1 && kind !== 'closeSession')
     return rejectRequest(applyContext, rejected('SEQ_GAP', `${session.lastSeq}`));
   return session.isFull ? rejectRequest(applyContext, rejected('WINDOW_FULL', '')) : undefined;
 }

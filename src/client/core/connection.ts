@@ -32,7 +32,6 @@ import {
   poisonRequestError,
   sessionEndedError,
   unreachableError,
-  wasNotApplied,
   withOutcome,
 } from './operation.js';
 import { Outbox } from './outbox.js';
@@ -402,7 +401,7 @@ export class Connection {
     ) {
       const backoffMs = this.#getBackoffMs(operation.rejectionCount);
       this.#pausedUntilMs = this.#time.nowMs() + Math.max(detail.retryAfterMs, backoffMs);
-      this.#outbox.resend(operation, wasNotApplied(detail));
+      this.#outbox.resend(operation);
       if (isMemberFault) this.#stream.reportFault();
       this.#scheduleFlush();
     } else this.#outbox.fail(operation, error);

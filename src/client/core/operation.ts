@@ -26,11 +26,16 @@ import type * as api from '../types.js';
 import { check, checkRequest } from './validate-arguments.js';
 
 export type OperationBody = Outgoing<
-  Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'operation'>
+  Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'proposalTimeoutMs' | 'operation'>
 >;
 
 /** The wire message of an operation. `id` and `seq` are filled in when it is sent. */
-export type OperationMessage = { id: number; seq: number; timeoutMs: number } & OperationBody;
+export type OperationMessage = {
+  id: number;
+  seq: number;
+  timeoutMs: number;
+  proposalTimeoutMs?: number;
+} & OperationBody;
 
 export interface OperationPlan<T> {
   readonly message: OperationMessage;
@@ -154,6 +159,7 @@ export class Operation<T = unknown> implements DeadlineEntry {
 
   /** Turns an abandoned write into a no-op that only consumes its sequence number. */
   convertToSkip(): void {
+    if (this.message.skip === true) return;
     this.message = { id: 0, seq: this.message.seq, timeoutMs: 0, skip: true };
     this.streamBreakCount = 0;
   }

@@ -2,8 +2,8 @@
  * Queue of a connection's pending operations, in call order. A write gets its sequence number when
  * it is first sent, and only a limited number of such writes may be unresolved at a time. After a
  * reconnect, all unresolved operations are resent in order with the same numbers. A caller stops
- * waiting at its deadline or on abort, but a write with a sequence number stays queued until its
- * outcome is known.
+ * waiting at its deadline or on abort, but a write with a sequence number stays queued until that
+ * number is used. It is resent only as a no-op (guarantee C8).
  *
  * Invariant: `#head` (the oldest unfinished operation) <= `#cursor` (the next one to send).
  */
@@ -299,9 +299,8 @@ export class Outbox {
   }
 
   /** Resends a rejected operation and all later ones, which the member has rejected too. */
-  resend(operation: Operation, wasNotApplied: boolean): void {
+  resend(operation: Operation): void {
     if (!operation.isAwaited && !operation.isWrite) return this.finish(operation);
-    if (!operation.isAwaited && wasNotApplied) operation.convertToSkip();
     operation.rejectionCount++;
     this.rewindTo(operation);
   }
@@ -388,8 +387,11 @@ export class Outbox {
   }
 
   #markSent(operation: Operation, nowMs: number): void {
+    if (operation.isWrite && !operation.isAwaited) operation.convertToSkip();
     const { message } = operation;
     message.id = ++this.#lastId;
+    if (operation.isAwaited && (operation.isWrite || operation.isSessionlessWrite))
+      message.proposalTimeoutMs = Math.max(1, Math.floor(operation.dueMs - nowMs));
     message.timeoutMs = getServerTimeoutMs(operation, nowMs);
     operation.isSent = true;
     operation.wasSent = true;

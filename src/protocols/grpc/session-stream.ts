@@ -156,7 +156,7 @@ export class SessionStream extends AttachedCall {
   }
 
   #accept(message: wire.StreamOperation, requests: Request[], startedMs: number): void {
-    const { id, seq, timeoutMs } = message;
+    const { id, seq, timeoutMs, proposalTimeoutMs } = message;
     this.#acks.recordSent(seq);
     const name = message.operation;
     if (name === 'unwatch') {
@@ -167,7 +167,7 @@ export class SessionStream extends AttachedCall {
     const error = this.#checkAdmission(id);
     if (error !== undefined) return this.#reject(id, error);
     const operation = getOperationSpec(name);
-    const header = { id, seq, timeoutMs };
+    const header = { id, seq, timeoutMs, proposalTimeoutMs };
     const request = operation.toRequest(message[name!] as never, header, this.#caller, message);
     if (!(request instanceof RollcallError)) {
       const { responseContext: responseState } = request;

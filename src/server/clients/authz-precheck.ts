@@ -81,6 +81,7 @@ export class AuthzPrecheck {
    * for the local state to catch up.
    */
   readonly #queuedRequests = new Map<ClientConnection, Request[]>();
+  readonly #queuedAtMs = new WeakMap<Request, number>();
   /** Total size, in bytes, of the writes that are waiting for an authorization precheck. */
   bytes = 0;
 
@@ -99,7 +100,7 @@ export class AuthzPrecheck {
     if (queue === undefined) return false;
     if (queue.length < ATTACHMENT_REQUESTS_MAX && this.bytes < PENDING_BYTES_MAX) {
       queue.push(request);
-      this.bytes += requestBytes(request);
+      this.#recordQueued(request);
       return true;
     }
     if (!('id' in request)) return false;
@@ -107,6 +108,17 @@ export class AuthzPrecheck {
       'too many requests on this connection are waiting for an authorization check: try again shortly';
     connection.reject(request.id, notApplied('OVERLOADED', text));
     return true;
+  }
+
+  /** Returns how long the request has waited here, which counts against its timeout. */
+  getWaitedMs(request: Request): number {
+    const queuedAtMs = this.#queuedAtMs.get(request);
+    return queuedAtMs === undefined ? 0 : this.#deps.clock.nowMs() - queuedAtMs;
+  }
+
+  #recordQueued(request: Request): void {
+    this.bytes += requestBytes(request);
+    if (!this.#queuedAtMs.has(request)) this.#queuedAtMs.set(request, this.#deps.clock.nowMs());
   }
 
   /**
@@ -160,7 +172,7 @@ export class AuthzPrecheck {
   #retryAfterBarrier(connection: ClientConnection, request: WriteRequest): void {
     const { changes, clock, host } = this.#deps;
     const queuedRequests: Request[] = [];
-    this.bytes += requestBytes(request);
+    this.#recordQueued(request);
     if (connection.ordered) this.#queuedRequests.set(connection, queuedRequests);
     const deliver = ([delivery]: readonly Delivery[]): void => {
       this.#barrierResults.set(request, delivery?.type === 'outcome' ? 'applied' : 'late');

@@ -27,12 +27,7 @@ import { AuthzPrecheck, createAuthzRecheckQueue } from './authz-precheck.js';
 import { CallStatsStore } from './call-stats.js';
 import { CheckHeartbeatSender } from './check-heartbeats.js';
 import { ClusterCallCounts } from './cluster-call-counts.js';
-import {
-  ClientConnection,
-  type ConnectionHandler,
-  type Slot,
-  unknownOutcome,
-} from './connection.js';
+import { ClientConnection, type ConnectionHandler } from './connection.js';
 import { HandshakeQueue } from './handshake-queue.js';
 import { InstanceCounts } from './instance-counts.js';
 import { PollReports } from './poll-reports.js';
@@ -237,7 +232,7 @@ export interface ConnectionTickerDeps {
   readonly clock: Clock;
   readonly connections: ReadonlySet<ClientConnection>;
   readonly reads: ReadScheduler;
-  readonly changes: { takeOverdue(nowMs: number): Slot[] };
+  readonly changes: { failOverdue(nowMs: number): void };
   readonly reports: SessionReporter;
   readonly authorizer: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
   /**
@@ -300,13 +295,7 @@ export class ConnectionTicker {
 
   tick(nowMs: number): void {
     this.#deps.reads.sweep(nowMs);
-    for (const slot of this.#deps.changes.takeOverdue(nowMs)) {
-      const failure = unknownOutcome(
-        'TIMEOUT',
-        'the write was not applied before the deadline; it may still be applied',
-      );
-      slot.connection.fail(slot, failure);
-    }
+    this.#deps.changes.failOverdue(nowMs);
   }
 
   sessionTick(nowMs: number): void {

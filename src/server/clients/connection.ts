@@ -44,6 +44,8 @@ export interface Slot {
   readonly connection: ClientConnection;
   readonly id: number;
   readonly deadlineMs: number;
+  /** For writes: the time from which no leader may append it. Infinity if it is never cancelled. */
+  proposeByMs: number;
   /** The client's identities at the time of the request. */
   readonly identities: readonly string[];
   work: ReadRequest | WatchStart | undefined;
@@ -259,6 +261,7 @@ export class ClientConnection implements Attachment, Subscriber {
       connection: this,
       id,
       deadlineMs,
+      proposeByMs: deadlineMs,
       identities: this.binding.identities,
       work,
       index: Number.POSITIVE_INFINITY,

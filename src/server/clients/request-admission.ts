@@ -202,11 +202,25 @@ export class RequestAdmission {
     const denial = authzPrecheck.checkDenial(connection, request, sender);
     if (denial === 'waiting') return;
     binding.markAccepted(seq);
-    const slot = connection.open(request.id, this.#computeDeadline(request.timeoutMs));
+    const slot = this.#openWriteSlot(connection, request);
     if (denial === undefined) return changes.add(sender, request.body, slot);
     const bodyHash = hashBody(kind, request.body);
     const body = encodeBody({ kind: 'refuse', bodyHash, rejection: denial });
     changes.add({ ...sender, kind: 'refuse' }, body, slot);
+  }
+
+  #openWriteSlot(connection: ClientConnection, request: WriteRequest): Slot {
+    const { id, kind, timeoutMs, proposalTimeoutMs = 0 } = request;
+    const waitedMs = this.#deps.authzPrecheck.getWaitedMs(request);
+    const slot = connection.open(id, this.#computeDeadline(timeoutMs) - waitedMs);
+    // Closing a session is right however late it is, and its client often does not wait.
+    if (kind === 'closeSession') slot.proposeByMs = Number.POSITIVE_INFINITY;
+    else if (proposalTimeoutMs > 0)
+      slot.proposeByMs = Math.min(
+        slot.deadlineMs,
+        this.#computeDeadline(proposalTimeoutMs) - waitedMs,
+      );
+    return slot;
   }
 
   #openSession(connection: ClientConnection, request: OpenSessionRequest): void {

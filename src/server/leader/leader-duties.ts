@@ -21,6 +21,7 @@ import { EXPIRED_NODES_PER_TICK_MAX, EXPIRIES_PER_TICK_MAX } from '../limits.js'
 import type { ProposalStats } from '../member-api.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
+import type { MemberClocks } from '../writes/member-clocks.js';
 import {
   addLeaderEntry,
   BatchBuilder,
@@ -50,6 +51,7 @@ interface LeaderDutiesDeps {
   readonly proposer: Proposer;
   readonly state: State;
   readonly clock: Clock;
+  readonly clocks: Pick<MemberClocks, 'elapsedSince'>;
   readonly log: LeaderLog;
   readonly rounds: ReadIndexRounds;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
@@ -113,6 +115,7 @@ export class LeaderDuties {
     this.#tuning = tuning;
     this.#resetTimers();
     this.#acceptor = new ForwardAcceptor({
+      clocks: deps.clocks,
       appliedNumber: (member, boot) => state.tree.originNumber(member, boot),
       propose: (batch) => isReadableAtVersion(batch, state.tree.version) && log.propose(batch),
     });

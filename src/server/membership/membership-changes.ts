@@ -33,6 +33,7 @@ import type { State } from '../../state/state-machine.js';
 import { MEMBERSHIP_REQUESTS_MAX, PENDING_JOINS_MAX } from '../limits.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
+import type { MemberClocks } from '../writes/member-clocks.js';
 import {
   type ClusterView,
   type Plan,
@@ -43,6 +44,7 @@ import {
 } from './membership-planner.js';
 
 export interface MembershipChangesDeps {
+  readonly clocks: MemberClocks;
   readonly raft: Raft;
   readonly peers: Peers;
   readonly state: State;
@@ -107,11 +109,15 @@ export class MemberChanges {
     this.#tickedAtMs = this.#observingSinceMs;
   }
 
-  handleRequest(from: MemberId, { number, request }: MembershipRequestMessage): void {
+  handleRequest(from: MemberId, { number, request, deadline }: MembershipRequestMessage): void {
     const reply = (response: MembershipResponse): void => this.#reply({ from, number }, response);
     if (!this.#deps.raft.isReady || this.#pending.length >= MEMBERSHIP_REQUESTS_MAX)
       return reply(
         rejectedResponse('BEHIND', 'the leader is not ready for membership changes: try again'),
+      );
+    if ((this.#deps.clocks.elapsedSince(deadline) ?? 0) >= 0)
+      return reply(
+        rejectedResponse('BEHIND', 'the request reached the leader too late: try again'),
       );
     if (request.action === 'upgrade') return this.#deps.upgrade(request, reply);
     const cluster = this.#buildClusterView();
@@ -275,6 +281,7 @@ const INVALID_CONFIG_RESPONSE = rejectedResponse(
 );
 
 export interface MembershipRequestsDeps {
+  readonly clocks: MemberClocks;
   readonly raft: Pick<Raft, 'leader' | 'configuration'>;
   readonly peers: Peers;
   readonly clock: Clock;
@@ -316,14 +323,15 @@ export class MembershipRequestForwarder {
     timeoutMs: number,
     respond: (respond: MembershipResponse) => void,
   ): void {
-    const { raft, peers, clock, outgoing } = this.#deps;
+    const { raft, clocks, clock, outgoing } = this.#deps;
     const { leader } = raft;
     if (!isDecodableByPeers(request))
       return respond(
         rejectedResponse('INVALID_ARGUMENT', 'the member name, ID or address is too long'),
       );
     if (leader === undefined) return respond(this.#rejectLeaderless());
-    if (leader !== this.#self && !peers.statuses.has(leader))
+    const sentAt = clocks.estimate(leader);
+    if (sentAt === undefined)
       return respond(
         rejectedResponse(
           'BEHIND',
@@ -333,9 +341,10 @@ export class MembershipRequestForwarder {
     if (this.#pendingRequests.size >= MEMBERSHIP_REQUESTS_MAX)
       return respond(rejectedResponse('OVERLOADED', 'too many concurrent membership requests'));
     const number = ++this.#lastNumber;
-    const deadlineMs = clock.nowMs() + (timeoutMs || RESPONSE_TIMEOUT_MS_DEFAULT);
-    this.#pendingRequests.set(number, { respond, deadlineMs });
-    outgoing.send(leader, { type: 'membership', number, request });
+    const waitMs = Math.floor(timeoutMs || RESPONSE_TIMEOUT_MS_DEFAULT);
+    this.#pendingRequests.set(number, { respond, deadlineMs: clock.nowMs() + waitMs });
+    const deadline = { ...sentAt, ms: Math.min(sentAt.ms + waitMs, Number.MAX_SAFE_INTEGER) };
+    outgoing.send(leader, { type: 'membership', number, request, deadline });
   }
 
   handleReply({ number, response }: MembershipReply): void {

@@ -2,7 +2,7 @@
  * Write forwarding: sends the writes that this member received to the leader in order, into the
  * local log or over the peer stream. After a leader change, a reconnect or a stall, all unapplied
  * writes are resent. That is safe because the state machine applies each request number exactly
- * once.
+ * once. The leader replaces a write that arrives after its deadline with a no-op.
  */
 
 import { FairQueue, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
@@ -21,6 +21,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { ClientConnection, Slot } from '../clients/connection.js';
 import {
   CLIENT_INFLIGHT_WRITE_BYTES_MAX,
+  CONFIRMATION_AGE_MS_MAX,
   EARLY_FORWARDS_BYTES_MAX,
   FAIR_QUEUE_QUANTUM_BYTES,
   INFLIGHT_WRITE_BYTES_MAX,
@@ -28,10 +29,13 @@ import {
 } from '../limits.js';
 import type { PeerOutbox } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
+import type { MemberClocks } from './member-clocks.js';
+import { failOverdueWrite, getProposalTimeoutMs } from './write-deadlines.js';
 
 interface ForwardingDeps {
   readonly raft: Pick<Raft, 'leader' | 'role'>;
   readonly changes: OriginQueue;
+  readonly clocks: MemberClocks;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
 
@@ -40,6 +44,8 @@ export class WriteForwarder {
   readonly #tuning: Tuning;
   #appliedAtProgress = 0;
   #progressAtMs = 0;
+  #dispatchedAtMs = Number.POSITIVE_INFINITY;
+  #heldUntilMs = 0;
   /** Number of writes sent to a remote leader, including resends. */
   forwarded = 0;
 
@@ -52,14 +58,22 @@ export class WriteForwarder {
    * Sends as many unsent writes as the flow control window allows. Called at the end of each
    * event-loop iteration.
    */
-  dispatch(): void {
-    const { raft, changes, outgoing } = this.#deps;
+  dispatch(nowMs: number): void {
+    const { raft, changes, outgoing, clocks } = this.#deps;
+    // After a process pause, the sockets hold requests of clients that have given up. Each close
+    // is read a few event-loop iterations after its request, so wait for those.
+    if (nowMs - this.#dispatchedAtMs > CONFIRMATION_AGE_MS_MAX)
+      this.#heldUntilMs = nowMs + this.#tuning.sessionTickMs;
+    this.#dispatchedAtMs = nowMs;
     const { leader } = raft;
-    if (leader === undefined || !changes.hasUnsent) return;
+    if (leader === undefined || !changes.hasUnsent || nowMs < this.#heldUntilMs) return;
+    const sentAt = clocks.estimate(leader);
+    if (sentAt === undefined) return;
     const { boot } = changes;
     for (const { first, batch } of changes.takeUnsent(this.#tuning.forwardWindowBytes)) {
       if (raft.role !== 'leader') this.forwarded += batch.count;
-      outgoing.send(leader, { type: 'forward', boot, first, batch });
+      const timeoutsMs = changes.getTimeoutsMs(first, batch.count, nowMs);
+      outgoing.send(leader, { type: 'forward', boot, first, batch, sentAt, timeoutsMs });
     }
   }
 
@@ -115,6 +129,8 @@ export class OriginQueue {
   #batches: NumberedBatch[] = [];
   #applied = 0;
   #sent = 0;
+  /** The highest request number that was ever sent. Unlike `#sent`, it is not rewound. */
+  #sentMax = 0;
   #last = 0;
   #bytes = 0;
   /** The earliest time at which a queued write can reach its deadline. */
@@ -189,7 +205,17 @@ export class OriginQueue {
       toSend.push({ first: first + skip, batch: dropFirst(batch, skip) });
       this.#sent = lastNumberInBatch;
     }
+    this.#sentMax = Math.max(this.#sentMax, this.#sent);
     return toSend;
+  }
+
+  /** Returns the remaining timeouts of `count` unapplied writes, from request number `first`. */
+  getTimeoutsMs(first: number, count: number, nowMs: number): number[] {
+    const timeoutsMs: number[] = [];
+    const offset = first - this.#applied - 1;
+    for (let i = 0; i < count; i++)
+      timeoutsMs.push(getProposalTimeoutMs(this.#slots.at(offset + i)!, nowMs));
+    return timeoutsMs;
   }
 
   /**
@@ -214,20 +240,17 @@ export class OriginQueue {
     return slot;
   }
 
-  /**
-   * Returns the unfinished requests whose deadline has passed. Does no scan until the earliest
-   * deadline is due.
-   */
-  takeOverdue(nowMs: number): Slot[] {
-    if (nowMs < this.#earliestDeadlineMs) return [];
-    const overdueRequests: Slot[] = [];
+  /** Fails the writes whose deadline has passed. Does no scan until the earliest one is due. */
+  failOverdue(nowMs: number): void {
+    if (nowMs < this.#earliestDeadlineMs) return;
     this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
+    let number = this.#applied;
     for (const slot of this.#slots) {
+      number++;
       if (slot.done !== undefined) continue;
-      if (slot.deadlineMs <= nowMs) overdueRequests.push(slot);
+      if (slot.deadlineMs <= nowMs) failOverdueWrite(slot, number <= this.#sentMax);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
-    return overdueRequests;
   }
 
   #seal(): void {
@@ -269,6 +292,7 @@ interface EarlyForwards {
 }
 
 interface AcceptorDeps {
+  readonly clocks: Pick<MemberClocks, 'elapsedSince'>;
   /**
    * Returns the last applied request number from one run of a member's process, identified by its
    * boot counter. Returns 0 if that run is newer than any seen so far.
@@ -357,13 +381,15 @@ export class ForwardAcceptor {
     }
     const { boot, first, batch } = forward;
     const senderProgress = this.#getProgress(from, boot);
-    if (senderProgress === undefined) return undefined;
+    const transitMs = this.#deps.clocks.elapsedSince(forward.sentAt);
+    if (senderProgress === undefined || transitMs === undefined) return undefined;
     const { next, isRejected } = senderProgress;
     if (first > next)
       return isRejected ? undefined : { type: 'forwardReply', boot, next, accepting: true };
     const skip = next - first;
     if (skip >= batch.count) return undefined;
-    const isProposed = this.#deps.propose(dropFirst(batch, skip));
+    const timelyBatch = cancelOverdue(from, forward, Math.max(0, transitMs));
+    const isProposed = this.#deps.propose(dropFirst(timelyBatch, skip));
     const progress = {
       boot,
       next: isProposed ? first + batch.count : next,
@@ -383,6 +409,24 @@ export class ForwardAcceptor {
     if (senderProgress?.boot === boot) return senderProgress;
     return { boot, next: this.#deps.appliedNumber(from, boot) + 1, isRejected: false };
   }
+}
+
+const NO_SENDER = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0, identities: [] };
+
+/** Returns the forwarded batch, with a no-op in place of each write whose timeout has passed. */
+function cancelOverdue(member: MemberId, forward: Forward, transitMs: number): EntryBatch {
+  const { boot, first, batch, timeoutsMs } = forward;
+  if (timeoutsMs.every((timeoutMs) => timeoutMs > transitMs)) return batch;
+  const builder = new BatchBuilder();
+  const body = encodeBody({ kind: 'cancel' });
+  for (const [i, timeoutMs] of timeoutsMs.entries()) {
+    const entry = batch.bytes.subarray(batch.offsets[i], batch.offsets[i + 1]);
+    const origin = { member, boot, number: first + i };
+    if (timeoutMs > transitMs) builder.writer.raw(entry);
+    else encodeCommand({ ...NO_SENDER, kind: 'cancel', origin }, body, builder.writer);
+    builder.endEntry();
+  }
+  return builder.take();
 }
 
 /**
@@ -449,11 +493,10 @@ export function addLeaderEntry(
   version: number,
 ): void {
   const origin = { member: self, boot, number: 0 };
-  const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
   const identities = [memberIdentity(name)];
   const entryVersion = getVersionAfter(body, version);
   encodeCommand(
-    { kind: body.kind, origin, identities, ...noSession },
+    { ...NO_SENDER, kind: body.kind, origin, identities },
     encodeBody(body),
     builder.writer,
     entryVersion,
@@ -544,22 +587,21 @@ export class WriteAdmission {
    * Admits as many queued writes as there is capacity for. Called at the start of each event-loop
    * iteration.
    */
-  admitQueued(): void {
+  admitQueued(nowMs: number): void {
     for (let changes = this.#takeNextBatch(); changes.length > 0; changes = this.#takeNextBatch())
-      for (const change of changes) this.#admitFromQueue(change);
+      for (const change of changes) this.#admitFromQueue(change, nowMs);
   }
 
-  /** Returns the unfinished requests whose deadline has passed. */
-  takeOverdue(nowMs: number): Slot[] {
-    const overdueRequests = this.#queue.takeOverdue(nowMs);
-    if (nowMs < this.#earliestDeadlineMs) return overdueRequests;
+  /** Fails the writes whose deadline has passed. */
+  failOverdue(nowMs: number): void {
+    this.#queue.failOverdue(nowMs);
+    if (nowMs < this.#earliestDeadlineMs) return;
     this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const { slot } of this.#fairQueue) {
       if (slot.done !== undefined) continue;
-      if (slot.deadlineMs <= nowMs) overdueRequests.push(slot);
+      if (slot.deadlineMs <= nowMs) failOverdueWrite(slot, false);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
-    return overdueRequests;
   }
 
   readonly #hasCapacityFor = (quotaKey: string): boolean =>
@@ -586,14 +628,13 @@ export class WriteAdmission {
     return this.#fairQueue.takeUntil(isEnough, this.#hasCapacityFor);
   }
 
-  #admitFromQueue(change: QueuedWrite): void {
-    const { sender, body, slot } = change;
+  #admitFromQueue(change: QueuedWrite, nowMs: number): void {
+    const { body, slot } = change;
     const backlog = this.#backlogs.get(slot.connection)!;
     this.#addQueuedBytes(backlog.quotaKey, -queueCost(body));
     if (--backlog.count === 0) this.#backlogs.delete(slot.connection);
-    // Drop an abandoned write, unless it has a session sequence number that later writes depend on.
-    const isAbandoned = slot.done !== undefined || slot.connection.isClosed;
-    if (!isAbandoned || sender.seq > 0) this.#admit(backlog.quotaKey, change);
+    if (getProposalTimeoutMs(slot, nowMs) > 0) this.#admit(backlog.quotaKey, change);
+    else failOverdueWrite(slot, false);
   }
 
   #addQueuedBytes(quotaKey: string, bytes: number): void {

@@ -147,6 +147,7 @@ const COMMAND_HANDLERS: {
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
   markDigest: { authorize: requireLeader, apply: applyNoop },
   skip: { authorize: allowAll, apply: applyNoop },
+  cancel: { authorize: allowAll, apply: applyNoop },
   refuse: {
     authorize: allowAll,
     apply: ({ rejection }, context) => {

@@ -302,7 +302,12 @@ export const anyCommandBody: fc.Arbitrary<CommandBody> = fc.oneof(
     })
     .chain((body) => fc.constantFrom(body, { ...body, graceMs: 0 })),
   fc.record({ kind: fc.constant('attachSession' as const), session, secretHash: hash }),
-  fc.constantFrom<CommandBody>({ kind: 'closeSession' }, { kind: 'skip' }, { kind: 'markDigest' }),
+  fc.constantFrom<CommandBody>(
+    { kind: 'closeSession' },
+    { kind: 'skip' },
+    { kind: 'cancel' },
+    { kind: 'markDigest' },
+  ),
   fc.record({
     kind: fc.constant('refuse' as const),
     bodyHash: count,

@@ -26,15 +26,24 @@ export function anySessionEpoch(): fc.Arbitrary<SessionEpoch> {
   return fc.record({ session: anyNumber().map(asSessionId), epoch: fc.nat() });
 }
 
+const anyMemberTime = () => fc.record({ boot: anyNumber(), ms: anyNumber() });
+
 export function anyForward(): fc.Arbitrary<PeerMessage> {
   const entries = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 });
-  return fc.record({ boot: fc.nat(), first: fc.nat(), entries }).map(({ boot, first, entries }) => {
+  const fields = { boot: fc.nat(), first: fc.nat(), sentAt: anyMemberTime(), entries };
+  return fc.record(fields).map(({ entries, ...header }) => {
     const offsets = new Uint32Array(entries.length + 1);
     entries.forEach((entry, i) => {
       offsets[i + 1] = offsets[i]! + entry.length;
     });
     const bytes = Uint8Array.from(entries.flatMap((entry) => [...entry]));
-    return { type: 'forward', boot, first, batch: { count: entries.length, offsets, bytes } };
+    const timeoutsMs = entries.map(({ length }) => 100 * length);
+    return {
+      type: 'forward',
+      ...header,
+      timeoutsMs,
+      batch: { count: entries.length, offsets, bytes },
+    };
   });
 }
 
@@ -110,6 +119,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
     }),
     fc.record({
       type: fc.constant('status' as const),
+      time: anyMemberTime(),
       id: fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId),
       name: anyText(),
       role: fc.constantFrom('leader', 'follower', 'candidate', 'learner'),
@@ -141,6 +151,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
     }),
     fc.record({
       type: fc.constant('membership' as const),
+      deadline: anyMemberTime(),
       number: anyNumber(),
       request: anyMembershipRequest(),
     }),

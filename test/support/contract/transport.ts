@@ -95,6 +95,8 @@ export function forward(first: number, size = 10): Forward {
   const bytes = new Uint8Array(size).fill(first % 251);
   return {
     type: 'forward',
+    sentAt: { boot: 1, ms: 0 },
+    timeoutsMs: [5_000],
     boot: 1,
     first,
     batch: { count: 1, offsets: Uint32Array.of(0, size), bytes },

@@ -84,6 +84,8 @@ describe('peer messages', () => {
     const bytes = encodePeerMessages([
       {
         type: 'forward',
+        sentAt: { boot: 1, ms: 0 },
+        timeoutsMs: [5_000],
         boot: 1,
         first: 1,
         batch: { count: 1, offsets: Uint32Array.of(0, 3), bytes: Uint8Array.of(1, 2, 3) },

@@ -548,6 +548,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     action: 'deregister',
   },
   'the review of a managed instance': { kind: 'reviewInstance', path: '/services/web/vm-1-80' },
+  'a cancelled write': { kind: 'cancel' },
 };
 /**
  * The namespace of each example command, by name. Commands that are not listed use the default

@@ -13,7 +13,8 @@ import { OTHER } from './support.js';
 function makeForward(first: number, count: number, boot = 1): Forward {
   const offsets = Uint32Array.from({ length: count + 1 }, (_, i) => i);
   const bytes = Uint8Array.from({ length: count }, (_, i) => first + i);
-  return { type: 'forward', boot, first, batch: { count, offsets, bytes } };
+  const deadlines = { sentAt: { boot: 1, ms: 0 }, timeoutsMs: Array(count).fill(5_000) };
+  return { type: 'forward', boot, first, ...deadlines, batch: { count, offsets, bytes } };
 }
 
 class AcceptorFixture {
@@ -22,6 +23,7 @@ class AcceptorFixture {
   isFull = false;
   proposalCount = 0;
   readonly acceptor = new ForwardAcceptor({
+    clocks: { elapsedSince: () => 0 },
     appliedNumber: (_, boot) => (this.applied.boot === boot ? this.applied.number : 0),
     propose: (batch) => this.#propose(batch),
   });
@@ -147,7 +149,7 @@ describe('before the leader is ready', () => {
     const makeLargeForward = (first: number): Forward => {
       const bytes = new Uint8Array(EARLY_FORWARDS_BYTES_MAX / 2);
       const batch = { count: 1, offsets: Uint32Array.from([0, bytes.length]), bytes };
-      return { type: 'forward', boot: 2, first, batch };
+      return { ...makeForward(first, 1, 2), batch };
     };
     for (const first of [1, 2, 3]) fixture.accept(makeLargeForward(first));
     fixture.accept(makeForward(1, 1, 1));

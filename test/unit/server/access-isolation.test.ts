@@ -91,6 +91,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   },
   reviewInstance: { kind: 'reviewInstance', path: '/services/web/a' },
   skip: { kind: 'skip' },
+  cancel: { kind: 'cancel' },
   register: register('web', 'a', { isStatic: true }),
   updateInstance: {
     kind: 'updateInstance',
@@ -256,7 +257,8 @@ describe('a client without a role', () => {
       // closeSession and skip act on the client's own session. This client has none, so they fail
       // with an error other than DENIED.
       const response = captureDeliveries(solo, eve, (client) => client.write(body));
-      if (!['closeSession', 'skip'].includes(body.kind)) expect(response).toContain('DENIED');
+      if (!['closeSession', 'skip', 'cancel'].includes(body.kind))
+        expect(response).toContain('DENIED');
       expect(dumpStateAsAdmin(solo)).toBe(stateBefore);
     },
   );

@@ -55,6 +55,7 @@ class Leader {
       clock: { nowMs: () => this.nowMs, wallMs: () => 0 },
       log: { term: asTerm(driver.term), stampMs: () => driver.time, propose },
       rounds: this.#rounds,
+      clocks: { elapsedSince: () => 0 },
       outgoing: { send: (_: unknown, message: PeerMessage) => void this.#replies.push(message) },
     };
     this.duties = new LeaderDuties(deps, { sessionTickMs: TICK_MS, containerIdleMs: 1_000 });

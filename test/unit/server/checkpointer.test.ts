@@ -115,7 +115,7 @@ async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
       return checkpointer.serve(request, onCorruption)[Symbol.asyncIterator]();
     },
     pass: (ms: number): void => {
-      solo.nowMs += ms;
+      solo.advance(ms, 1_000);
     },
   };
 }

@@ -38,6 +38,7 @@ function makeStatus(id: typeof B, overrides: Partial<MemberStatus>): MemberStatu
     peerAuth: 'none',
     slowReaders: [],
     callCounts: [],
+    time: { boot: 1, ms: 0 },
   } as const;
   return { type: 'status', id: id!, ...counters, ...addresses, ...otherFields, ...overrides };
 }

@@ -40,6 +40,7 @@ class LeaderFixture {
         propose: (batch: EntryBatch) => this.acceptsProposals && this.#propose(batch),
       },
       rounds: this.rounds,
+      clocks: { elapsedSince: () => 0 },
       outgoing: { send },
     };
     this.leading = new LeaderDuties(deps, { sessionTickMs: 100, containerIdleMs: 1_000 });

@@ -324,7 +324,10 @@ describe('session expiry', () => {
     const solo = SingleMemberCluster.elected();
     const client = solo.connect();
     client.open(1, 500);
+    solo.isPersisting = false;
+    solo.turn();
     client.attachment.close('peerClosed');
+    solo.isPersisting = true;
     solo.turn();
     expect(solo.core.tree.sessionCount).toBe(1);
     solo.advance(900);

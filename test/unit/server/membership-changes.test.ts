@@ -48,6 +48,7 @@ function setUp() {
       getAdvertisedAddress: () => undefined,
     },
     state: {},
+    clocks: { elapsedSince: () => -1 },
     clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
     status: () => ({ name: 'r1', peerAddress: 'r1:1' }),
     outgoing: {
@@ -63,7 +64,12 @@ function setUp() {
     }
   };
   const sendRequest = (request: MembershipRequest): string | undefined => {
-    changes.handleRequest(member('r1').id, { type: 'membership', number: 1, request });
+    changes.handleRequest(member('r1').id, {
+      type: 'membership',
+      number: 1,
+      request,
+      deadline: { boot: 1, ms: 0 },
+    });
     return responseCodes.pop();
   };
   return { proposed, clock, role, advance, sendRequest };

@@ -14,6 +14,7 @@ import {
   type MembershipRequestsDeps,
 } from '../../../src/server/membership/membership-changes.js';
 import { Peers } from '../../../src/server/peers.js';
+import { MemberClocks } from '../../../src/server/writes/member-clocks.js';
 
 const overlongText = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };
@@ -44,6 +45,7 @@ test.each<[string, MembershipRequest, boolean]>([
       raft: { leader: asMemberId('r1') },
       peers: { maxSupportedVersion: () => 99, statuses: new Map([['r1', {}]]) },
       clock: { nowMs: () => 0 },
+      clocks: { estimate: () => ({ boot: 1, ms: 0 }) },
       outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
     } as unknown as MembershipRequestsDeps;
     new MembershipRequestForwarder(self, deps).submit(request, 0, ({ code }) => codes.push(code));
@@ -54,7 +56,9 @@ test.each<[string, MembershipRequest, boolean]>([
 test("a membership request fails with BEHIND, not with a version error, while the leader's status is still unknown", () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
-  const deps = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
+  const clock = { nowMs: () => 0 };
+  const clocks = new MemberClocks({ ...self, clock, peers });
+  const deps = { raft, peers, clock, clocks } as unknown as MembershipRequestsDeps;
   const codes: (string | undefined)[] = [];
   new MembershipRequestForwarder(self, deps).submit(joinRequest({}), 0, ({ code }) =>
     codes.push(code),
@@ -72,6 +76,7 @@ test('a response to a membership request sent before a restart is not matched to
     raft: { leader: asMemberId('r1') },
     peers: { statuses: new Map([['r1', {}]]) },
     clock: { nowMs: () => 0 },
+    clocks: { estimate: () => ({ boot: 1, ms: 0 }) },
     outgoing: { send: (_to: string, { number }: { number: number }) => void numbers.push(number) },
   } as unknown as MembershipRequestsDeps;
   const responses: MembershipResponse[] = [];

@@ -30,6 +30,8 @@ export class ThreeMemberCluster {
   readonly partitioned = new Set<MemberId>();
   /** Members that can send to their peers but receive nothing (an asymmetric partition). */
   readonly inboundBlocked = new Set<MemberId>();
+  /** Members whose outgoing messages stay in their sockets until they leave this set. */
+  readonly delayed = new Set<MemberId>();
   /** Members whose event loop has no idle time. */
   readonly saturated = new Set<Core>();
   readonly #idleMs = VOTERS.map(() => 0);
@@ -87,9 +89,10 @@ export class ThreeMemberCluster {
   /** Delivers all in-flight peer messages that are not blocked by a partition. */
   deliver(): void {
     const inFlight = this.#inFlight;
-    this.#inFlight = [];
+    this.#inFlight = inFlight.filter(({ from }) => this.delayed.has(from));
     for (const { from, to, messages } of inFlight)
-      if (this.#canReach(from, to)) this.#coreOf(to).receive(from, messages);
+      if (!this.delayed.has(from) && this.#canReach(from, to))
+        this.#coreOf(to).receive(from, messages);
   }
 
   #canReach(from: MemberId, to: MemberId): boolean {

@@ -134,6 +134,7 @@ export class Model {
       case 'reap':
         return nodes.reap(body, context);
       case 'skip':
+      case 'cancel':
       case 'markDigest':
       case 'raiseVersion':
       case 'upgrade':
@@ -271,7 +272,16 @@ type CatalogOrSessionBody = Exclude<
   {
     kind:
       | ('create' | 'set' | 'delete' | 'transact' | 'deleteTree')
-      | ('setAcl' | 'setQuota' | 'reap' | 'skip' | 'markDigest' | 'raiseVersion' | 'upgrade')
+      | (
+          | 'setAcl'
+          | 'setQuota'
+          | 'reap'
+          | 'skip'
+          | 'cancel'
+          | 'markDigest'
+          | 'raiseVersion'
+          | 'upgrade'
+        )
       | ('setRule' | 'removeRule' | 'createNamespace' | 'removeNamespace')
       | ('refuse' | 'reviewSession' | 'forget')
       | HealthCommand['kind'];

@@ -133,7 +133,8 @@ export function checkSessionSequence(
   session.lastRevision = entry.revision;
   if (entry.seq === 0) return undefined;
   if (entry.seq <= session.lastSeq) return getRetryOutcome(entry, body, session);
-  if (entry.seq > session.lastSeq + 1) return rejection('SEQ_GAP');
+  if (entry.seq > session.lastSeq + 1 && entry.body?.kind !== 'closeSession')
+    return rejection('SEQ_GAP');
   return isCode(entry.outcome, 'WINDOW_FULL') ? entry.outcome : undefined;
 }
 

@@ -1,0 +1,46 @@
+/**
+ * Deadline propagation between members, without synchronized clocks (guarantee C8). A timeout alone
+ * would not count the time that a request spends in a socket, which a partition can make minutes.
+ * The sender therefore states deadlines on the receiver's monotonic clock. It estimates that clock
+ * from the receiver's last status; the delay of that status only makes a deadline earlier.
+ */
+import type { Clock } from '../../lib/environment.js';
+import type { MemberId } from '../../model/id-types.js';
+import type { MemberTime } from '../../model/peer-messages.js';
+import type { Peers } from '../peers.js';
+
+interface MemberClocksDeps {
+  readonly self: MemberId;
+  readonly boot: number;
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly peers: Pick<Peers, 'statuses'>;
+}
+
+export class MemberClocks {
+  readonly #deps: MemberClocksDeps;
+
+  constructor(deps: MemberClocksDeps) {
+    this.#deps = deps;
+  }
+
+  now(): MemberTime {
+    return { boot: this.#deps.boot, ms: Math.floor(this.#deps.clock.nowMs()) };
+  }
+
+  /** Returns a lower bound of a member's clock, or undefined until it has sent a status. */
+  estimate(id: MemberId): MemberTime | undefined {
+    const { self, peers, clock } = this.#deps;
+    if (id === self) return this.now();
+    const received = peers.statuses.get(id);
+    if (received === undefined) return undefined;
+    const { boot, ms } = received.status.time;
+    const estimateMs = ms + Math.floor(clock.nowMs() - received.atMs);
+    return { boot, ms: Math.min(estimateMs, Number.MAX_SAFE_INTEGER) };
+  }
+
+  /** Returns the time since a reading of this member's clock, or undefined for another boot. */
+  elapsedSince({ boot, ms }: MemberTime): number | undefined {
+    const now = this.now();
+    return boot === now.boot ? now.ms - ms : undefined;
+  }
+}

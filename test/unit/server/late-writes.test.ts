@@ -1,0 +1,109 @@
+/** Tests guarantee C8: a write whose caller has given up does not overwrite a newer one. */
+import { expect, test } from 'vitest';
+import { encodeBody } from '../../../src/codec/command.js';
+import { create } from '../../support/state/driver.js';
+import { SingleMemberCluster, type TestClient } from './support.js';
+import { ThreeMemberCluster } from './three-member-cluster.js';
+
+const TIMEOUT_MS = 2_000;
+
+const getResponses = ({ deliveries }: TestClient) => deliveries.filter((item) => 'id' in item);
+
+const CASES = (['leader', 'follower'] as const).flatMap((role) =>
+  (['partitioned', 'delayed'] as const).flatMap((fault) =>
+    [0, 3_000].map((faultAgeMs) => ({ role, fault, faultAgeMs })),
+  ),
+);
+
+test.for(CASES)(
+  'a write that timed out at a $role that is $fault since $faultAgeMs ms is never applied',
+  ({ role, fault, faultAgeMs }) => {
+    const cluster = new ThreeMemberCluster();
+    const member = role === 'leader' ? cluster.leader : cluster.followers[0]!;
+    const client = cluster.connect(member);
+    cluster[fault].add(cluster.idOf(member));
+    cluster.advance(faultAgeMs);
+    client.write(create('/late'), 0, TIMEOUT_MS);
+    client.write(create('/awaited'), 0, 60_000);
+    cluster.advance(TIMEOUT_MS);
+    // A member without a leader has sent nothing, so it knows the outcome.
+    const outcome = fault === 'partitioned' && faultAgeMs > 0 ? 'not-applied' : 'unknown';
+    expect(getResponses(client)).toMatchObject([{ code: 'TIMEOUT', outcome }]);
+
+    cluster[fault].clear();
+    cluster.advance(3_000);
+    expect(getResponses(client)[1]).toMatchObject({ outcome: { type: 'created' } });
+    for (const { tree } of cluster.cores) expect(tree.get('/late')).toBeUndefined();
+  },
+);
+
+function createPartitionedSession() {
+  const cluster = new ThreeMemberCluster();
+  const member = cluster.followers[0]!;
+  const client = cluster.connect(member);
+  client.open(1);
+  cluster.advance(200);
+  client.takeDeliveries();
+  cluster.partitioned.add(cluster.idOf(member));
+  const heal = (): void => {
+    cluster.advance(300);
+    cluster.partitioned.clear();
+    cluster.advance(600);
+  };
+  return { cluster, client, heal };
+}
+
+test('the write of a client that has disconnected is not resent, but its session is closed', () => {
+  const { cluster, client, heal } = createPartitionedSession();
+  client.write(create('/late'), 1);
+  client.write({ kind: 'closeSession' }, 2);
+  client.attachment.close('peerClosed');
+  heal();
+  expect(cluster.leader.tree.get('/late')).toBeUndefined();
+  expect(cluster.leader.tree.sessionCount).toBe(0);
+});
+
+test('a session write that misses its proposal timeout leaves its sequence number unused', () => {
+  const { cluster, client, heal } = createPartitionedSession();
+  const header = { id: 9, seq: 1, timeoutMs: 60_000, proposalTimeoutMs: 200 };
+  client.submit({ type: 'write', ...header, kind: 'create', body: encodeBody(create('/a')) });
+  heal();
+  client.write(create('/a'), 1);
+  cluster.advance(200);
+  expect(getResponses(client)).toMatchObject([
+    { code: 'TIMEOUT', outcome: 'not-applied' },
+    { outcome: { type: 'created' } },
+  ]);
+});
+
+test('after a pause, a member reads the close of a connection before it proposes its write', () => {
+  const cluster = SingleMemberCluster.elected();
+  const [gone, waiting] = [cluster.connect(), cluster.connect()];
+  cluster.nowMs += 60_000;
+  gone.write(create('/late'));
+  waiting.write(create('/awaited'));
+  cluster.turn();
+  gone.attachment.close('peerClosed');
+  cluster.advance(200);
+  expect(cluster.core.tree.get('/late')).toBeUndefined();
+  expect(cluster.core.tree.get('/awaited')).toBeDefined();
+});
+
+test('a membership request that timed out in transit is rejected', () => {
+  const cluster = new ThreeMemberCluster();
+  const { leader } = cluster;
+  const member = cluster.followers[0]!;
+  const codes: unknown[] = [];
+  cluster.delayed.add(cluster.idOf(member));
+  const request = { action: 'transfer-leader', name: cluster.followers[1]!.status().name } as const;
+  member.parts.membershipForwarder.submit(
+    { ...request, isDryRun: false, by: { actor: '', reason: '' } },
+    TIMEOUT_MS,
+    ({ code }) => codes.push(code),
+  );
+  cluster.advance(TIMEOUT_MS);
+  cluster.delayed.clear();
+  cluster.advance(1_000);
+  expect(codes).toEqual(['TIMEOUT']);
+  expect(cluster.idOf(cluster.leader)).toBe(cluster.idOf(leader));
+});
