@@ -267,6 +267,8 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     name: TEXT,
     role: oneOf('leader', 'follower', 'candidate', 'learner', 'quarantined'),
     disk: oneOf('ok', 'stalled'),
+    diskWaitMs: COUNT,
+    diskLatencyMs: COUNT,
     hasClients: FLAG,
     sessionStreams: COUNT,
     isOverloaded: FLAG,

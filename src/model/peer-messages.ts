@@ -191,10 +191,20 @@ export function allowsUnauthenticatedPeers(authMode: string): boolean {
   return authMode !== 'required';
 }
 
+/** The state of a member's log disk. */
+export interface DiskStatus {
+  /** `stalled` means that the disk hangs, or is much slower than those of a quorum. */
+  readonly disk: 'ok' | 'stalled';
+  /** How long the disk has had writes in flight without completing one. */
+  readonly diskWaitMs: number;
+  /** The duration of the last write, or the age of the oldest one in flight if that is more. */
+  readonly diskLatencyMs: number;
+}
+
 /**
  * Status that each member sends to its peers about twice a second. `rollcall members` displays it.
  */
-export interface MemberStatus extends MemberDescription {
+export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly type: 'status';
   /** The member's clock, in which its peers express the deadlines of their requests to it. */
   readonly time: MemberTime;
@@ -203,11 +213,6 @@ export interface MemberStatus extends MemberDescription {
    * until it has refetched its state.
    */
   readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'quarantined';
-  /**
-   * Disk health. `stalled` means that a log write has been pending for too long, and the member
-   * does not campaign for leadership.
-   */
-  readonly disk: 'ok' | 'stalled';
   /**
    * True if the member has client connections, and therefore wants to learn of new commits
    * immediately.

@@ -8,6 +8,11 @@ export const POINT_READS_MAX = 10_000;
 /** Streams become STALE when the leader's last confirmation is older than this (contract 8). */
 export const CONFIRMATION_AGE_MS_MAX = 1_500;
 /**
+ * A log disk hangs if it completes no write for this long, however slow the other disks are. It is
+ * the default request timeout: a disk that is any faster can still serve clients.
+ */
+export const DISK_HUNG_MS = 5_000;
+/**
  * A session touch that no leader has confirmed within this time is dropped, and the client sends
  * another. This is longer than streams stay LIVE, so that members that are busy for a few seconds
  * do not expire all sessions, but much shorter than typical session timeouts.

@@ -12,7 +12,12 @@ import { unreachable } from '../lib/assert.js';
 import type { Clock } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import type { MemberId, Revision } from '../model/id-types.js';
-import type { MemberDescription, MemberStatus, PeerMessage } from '../model/peer-messages.js';
+import type {
+  DiskStatus,
+  MemberDescription,
+  MemberStatus,
+  PeerMessage,
+} from '../model/peer-messages.js';
 import type { CheckpointMeta, LogWrite } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import { Raft, type RaftOptions, type Ready } from '../raft/raft.js';
@@ -20,6 +25,7 @@ import type { Tree } from '../state/state-machine.js';
 import { createClientSubsystem } from './clients/client-subsystem.js';
 import type { AccessDenial } from './clients/read-authorizer.js';
 import { ReadIndexRounds } from './clients/read-scheduler.js';
+import { ClusterDisks } from './disk/cluster-disks.js';
 import { RecentEvents } from './events/recent-events.js';
 import {
   createQuarantine,
@@ -120,7 +126,7 @@ export class Core {
       type: 'status',
       time: this.parts.clocks.now(),
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
-      disk: this.parts.leadership.isDiskStalled ? 'stalled' : 'ok',
+      ...this.parts.disks.own,
       hasClients: this.parts.clients.connections.size > 0,
       sessionStreams: this.parts.clients.ticker.sessionStreams,
       isOverloaded: this.parts.overload.isOverloaded,
@@ -182,7 +188,10 @@ export class Core {
     const { raft, leadership, integrity, rounds, forwarding, clients } = this.parts;
     const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
-    for (let i = 0; i < count; i++) raft.tick();
+    // An election needs two writes in sequence. On slow disks it would time out and start again
+    // forever, so the election timer does not count the time that is spent waiting for them.
+    const isElectionWaiting = raft.leader === undefined && this.parts.disks.areVotesDelayed;
+    if (!isElectionWaiting) for (let i = 0; i < count; i++) raft.tick();
     leadership.tick();
     upgrades.tick(nowMs);
     this.#proposeDigestMarker(nowMs);
@@ -196,6 +205,12 @@ export class Core {
     if (nowMs - this.#sessionTickMs < this.#options.tuning.sessionTickMs) return;
     this.#sessionTickMs = nowMs;
     this.#sessionTick(nowMs);
+  }
+
+  /** Records the state of the log disk. `isOutlier` is true if a quorum has much faster disks. */
+  reportDisk(status: DiskStatus, isOutlier: boolean): void {
+    this.parts.leadership.setDiskOutlier(isOutlier);
+    if (this.parts.disks.update(status)) this.#broadcastStatus();
   }
 
   #sessionTick(nowMs: number): void {
@@ -562,7 +577,8 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const leading = new LeaderDuties({ ...baseParts, proposer, clock, log }, tuning);
   const digestMarkers = new DigestMarkerScheduler({ proposer, state, propose: append });
 
-  const isUnhealthy = (): boolean => integrity.divergence !== undefined || leadership.isDiskStalled;
+  const isUnhealthy = (): boolean =>
+    integrity.divergence !== undefined || baseParts.disks.own.disk === 'stalled';
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
   const clientDeps = { state, clock, rounds, changes: writeAdmission, countdowns: leading, events };
   const clients = createClientSubsystem(
@@ -661,6 +677,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     forwarding,
     recent,
     readers,
+    disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),
   };
 }

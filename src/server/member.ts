@@ -81,7 +81,7 @@ interface MemberDeps {
 const REMOVAL_GRACE_MS = 300;
 /**
  * A log write that takes longer than this many minimum election timeouts makes the member give up
- * leadership.
+ * leadership, if a quorum has faster disks.
  */
 const DISK_STALL_TIMEOUTS = 2;
 
@@ -133,13 +133,10 @@ export class Member implements Service, TransportHandler {
       {
         log: deps.log,
         logger,
-        healthChanged: (isStalled) =>
-          this.#handleInput(() =>
-            this.core.parts.leadership.setDiskHealth(isStalled ? 'stalled' : 'ok'),
-          ),
+        report: (status, isOutlier) => this.core.reportDisk(status, isOutlier),
         failed: this.#stopWithError,
       },
-      { limitMs, tickMs },
+      { limitMs, tickMs, getPeerLatencyMs: () => this.core.parts.disks.peerQuorumLatencyMs },
     );
     this.core = new Core({ ...options, wake: () => this.#wake() });
     this.#ticks = new TickScheduler(

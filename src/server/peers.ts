@@ -292,6 +292,8 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
     peerAddress,
     role: 'follower',
     disk: 'ok',
+    diskWaitMs: 0,
+    diskLatencyMs: 0,
     hasClients: false,
     sessionStreams: 0,
     isOverloaded: false,

@@ -202,16 +202,20 @@ export class DamagedCluster {
   }
 
   /** Sends one write to the member and returns the response. */
-  async change(sim: SimMember): Promise<Delivery | undefined> {
+  async change(sim: SimMember, timeoutMs = 1_000): Promise<Delivery | undefined> {
     let response: Delivery | undefined;
-    this.#writeAt(sim, (delivery) => {
+    this.#writeAt(sim, timeoutMs, (delivery) => {
       response = delivery;
     });
-    for (let i = 0; i < 100 && response === undefined; i++) await this.advance(20);
+    for (let i = 0; i < timeoutMs / 10 && response === undefined; i++) await this.advance(20);
     return response;
   }
 
-  #writeAt(sim: SimMember, onResponse: (delivery: Delivery) => void = () => {}): void {
+  #writeAt(
+    sim: SimMember,
+    timeoutMs = 1_000,
+    onResponse: (delivery: Delivery) => void = () => {},
+  ): void {
     const path = `/w-${++this.#writes}`;
     const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
     const body = encodeBody({ ...create, data: new Uint8Array(600), ttlMs: 0, acl: [] });
@@ -224,7 +228,7 @@ export class DamagedCluster {
     };
     const sink = { deliver, unsentBytes: () => 0 };
     const attachment = sim.member!.attach({ identities: [], ordered: false }, sink);
-    attachment.submit([{ type: 'write', id: 1, timeoutMs: 1_000, kind: 'create', body, seq: 0 }]);
+    attachment.submit([{ type: 'write', id: 1, timeoutMs, kind: 'create', body, seq: 0 }]);
   }
 
   #logger(member: string) {

@@ -118,6 +118,8 @@ export class SimMember {
   isRemoved = false;
   /** The last response to its join request, or undefined once it has joined. */
   lastJoinResponse: MembershipResponse | undefined;
+  /** Time that every fsync takes in addition to the usual delay. */
+  syncLatencyMs = 0;
   #syncsFromMs = 0;
   #diskDelayMsMax: number;
   readonly #random: SeededRandom;
@@ -280,7 +282,7 @@ export class SimMember {
 
   #remainingStallMs(operation: string): number {
     if (operation !== 'sync') return 0;
-    return Math.max(0, this.#syncsFromMs - this.#options.world.nowMs());
+    return Math.max(this.syncLatencyMs, this.#syncsFromMs - this.#options.world.nowMs());
   }
 
   /**
@@ -300,6 +302,7 @@ export class SimMember {
   healDisk(): void {
     this.#diskDelayMsMax = Math.min(this.#diskDelayMsMax, 1);
     this.#syncsFromMs = 0;
+    this.syncLatencyMs = 0;
   }
 
   resume(): void {

@@ -41,6 +41,7 @@ import { SessionReporter, SessionTracker, type SessionTrackerDeps } from './sess
 
 interface ClientsDeps {
   readonly self: MemberId;
+  readonly disks: ConnectionTickerDeps['disks'];
   readonly overload: { readonly isSaturated: boolean };
   readonly state: State;
   readonly clock: Clock;
@@ -232,6 +233,7 @@ export interface ConnectionTickerDeps {
   readonly clock: Clock;
   readonly connections: ReadonlySet<ClientConnection>;
   readonly reads: ReadScheduler;
+  readonly disks: { readonly isQuorumHung: boolean };
   readonly changes: { failOverdue(nowMs: number): void };
   readonly reports: SessionReporter;
   readonly authorizer: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
@@ -263,6 +265,8 @@ export class ConnectionTicker {
   #isStale = true;
   /** True if this member is stale, and so many others are that none can have a leader. */
   #isStaleClusterWide = false;
+  /** True if too many disks hung at the last session tick, so that no expiry could commit. */
+  #isQuorumHung = false;
   /** Number of session streams at the last session tick. */
   sessionStreams = 0;
   /** Version of the access rules against which the connections were last checked. */
@@ -353,8 +357,10 @@ export class ConnectionTicker {
    */
   #broadcastStaleness(members: readonly MemberView[], nowMs: number): void {
     const wasClusterWide = this.#isStaleClusterWide;
+    this.#isQuorumHung = this.#deps.disks.isQuorumHung;
     this.#isStale = this.#computeIsStale(nowMs);
-    this.#isStaleClusterWide = this.#isStale && isClusterLeaderless(members);
+    this.#isStaleClusterWide =
+      this.#isQuorumHung || (this.#isStale && isClusterLeaderless(members));
     const hasScopeChanged = this.#isStale && this.#isStaleClusterWide !== wasClusterWide;
     for (const connection of this.#deps.connections) {
       if (connection.isStale !== this.#isStale || (hasScopeChanged && connection.followsMembers))
@@ -419,7 +425,7 @@ export class ConnectionTicker {
   }
 
   #computeIsStale(nowMs: number): boolean {
-    return !this.#deps.reports.isConfirmed(nowMs) || this.#deps.isUnhealthy();
+    return !this.#deps.reports.isConfirmed(nowMs) || this.#isQuorumHung || this.#deps.isUnhealthy();
   }
 
   #sendStaleness(connection: ClientConnection, nowMs: number): void {

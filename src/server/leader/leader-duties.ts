@@ -475,11 +475,16 @@ interface LeadershipDeps {
  * leadership.
  */
 const RESPONSIVE_HEARTBEATS = 3;
+/**
+ * A member with a slow disk campaigns after all once there has been no leader for this many
+ * election timeouts. In a partial partition it can be the only member that is able to win.
+ */
+const CAMPAIGN_DEFERRAL_TIMEOUTS = 4;
 
 /**
  * Manages this member's leadership: starts and stops the leader duties as Raft's role changes, and
- * transfers leadership on shutdown. A member with a stalled disk neither stays leader nor
- * campaigns.
+ * transfers leadership on shutdown. A member whose disk is much slower than those of a quorum does
+ * not stay leader, and lets the others campaign first.
  */
 export class Leadership {
   readonly #deps: LeadershipDeps;
@@ -490,7 +495,9 @@ export class Leadership {
    * timers. Undefined unless this member is a leader that has committed an entry in its term.
    */
   #openAt: number | undefined;
-  #isDiskStalled = false;
+  #isDiskOutlier = false;
+  readonly #campaignDeferralMs: number;
+  #leaderKnownAtMs = 0;
   #isQuarantined = false;
   /** True if a leadership transfer was already attempted because of the stalled disk. */
   #hasTriedTransfer = false;
@@ -498,11 +505,9 @@ export class Leadership {
   constructor(deps: LeadershipDeps, tuning: Tuning) {
     this.#deps = deps;
     this.#responsiveWindowMs = RESPONSIVE_HEARTBEATS * tuning.heartbeatTicks * tuning.raftTickMs;
+    this.#campaignDeferralMs =
+      CAMPAIGN_DEFERRAL_TIMEOUTS * tuning.electionTicksMax * tuning.raftTickMs;
     this.#lastSeenLeader = { leader: undefined, term: deps.raft.term };
-  }
-
-  get isDiskStalled(): boolean {
-    return this.#isDiskStalled;
   }
 
   /**
@@ -521,11 +526,16 @@ export class Leadership {
   }
 
   tick(): void {
-    if (this.#isDiskStalled) this.#stepDown();
+    const { raft, clock } = this.#deps;
+    if (raft.leader !== undefined) this.#leaderKnownAtMs = clock.nowMs();
+    if (!this.#isDiskOutlier) return;
+    this.#updateHealth();
+    this.#stepDown();
   }
 
-  setDiskHealth(health: 'ok' | 'stalled'): void {
-    this.#isDiskStalled = health === 'stalled';
+  setDiskOutlier(isOutlier: boolean): void {
+    if (isOutlier === this.#isDiskOutlier) return;
+    this.#isDiskOutlier = isOutlier;
     // A transfer in progress counts as an attempt, so that a flapping disk does not start a new one
     // each time.
     this.#hasTriedTransfer = this.#deps.raft.isTransferring;
@@ -545,7 +555,9 @@ export class Leadership {
   }
 
   #updateHealth(): void {
-    const fitness = this.#isDiskStalled ? 'stalled' : 'healthy';
+    const leaderlessMs = this.#deps.clock.nowMs() - this.#leaderKnownAtMs;
+    const fitness =
+      this.#isDiskOutlier && leaderlessMs < this.#campaignDeferralMs ? 'stalled' : 'healthy';
     this.#deps.raft.setHealth(this.#isQuarantined ? 'quarantined' : fitness);
   }
 
@@ -555,19 +567,16 @@ export class Leadership {
     if (leader === previousLeader && term === previousTerm) return false;
     this.#lastSeenLeader = { leader, term };
     this.#openAt = undefined;
+    this.#hasTriedTransfer = false;
     this.#deps.leading.close();
     this.#deps.onLeaderChanged();
     return true;
   }
 
-  /**
-   * Tries one leadership transfer, and resigns to force an election if that fails. A sole voter
-   * stays leader.
-   */
+  /** Tries one leadership transfer, and resigns to force an election if that fails. */
   #stepDown(): void {
     const { raft } = this.#deps;
-    const isOnlyVoter = raft.configuration.voters.length < 2;
-    if (raft.role !== 'leader' || raft.isTransferring || isOnlyVoter) return;
+    if (raft.role !== 'leader' || raft.isTransferring) return;
     if (!this.#hasTriedTransfer) this.transferLeadership();
     this.#hasTriedTransfer = true;
     if (!raft.isTransferring) raft.resign();

@@ -142,7 +142,7 @@ test('a voter that was down while a new member joined can still elect the new me
   // An election needs three of the four votes, and only r4 can win: no other member is both up to
   // date and healthy.
   r1.stop('kill');
-  r2.member!.core.parts.leadership.setDiskHealth('stalled');
+  r2.member!.core.raft.setHealth('stalled');
   offline.start();
   await cluster.until('r4 leads', () => cluster.leader === r4);
   await cluster.until(

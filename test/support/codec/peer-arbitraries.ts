@@ -124,6 +124,8 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       name: anyText(),
       role: fc.constantFrom('leader', 'follower', 'candidate', 'learner'),
       disk: fc.constantFrom('ok', 'stalled' as const),
+      diskWaitMs: anyNumber(),
+      diskLatencyMs: anyNumber(),
       hasClients: fc.boolean(),
       sessionStreams: fc.nat(),
       isOverloaded: fc.boolean(),

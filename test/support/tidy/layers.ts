@@ -155,7 +155,7 @@ export const LAYERS: readonly Layer[] = [
     packages: [...GRPC_PACKAGES, 'node:'],
   },
   ...SERVER_BASE.map((folder) => ({ folder, imports: SUBSYSTEM_IMPORTS })),
-  { folder: 'server/disk', imports: ['model', 'storage', 'server/limits.ts'], packages: ['node:'] },
+  { folder: 'server/disk', imports: [...SUBSYSTEM_IMPORTS, 'storage'], packages: ['node:'] },
   { folder: 'server/watches', imports: SUBSYSTEM_IMPORTS },
   { folder: 'server/clients', imports: [...SUBSYSTEM_IMPORTS, 'server/watches', 'catalog'] },
   { folder: 'server/events', imports: [...SUBSYSTEM_IMPORTS, 'catalog'] },
@@ -174,7 +174,7 @@ export const LAYERS: readonly Layer[] = [
     packages: ['node:'],
   },
   { folder: 'server/writes', imports: [...SUBSYSTEM_IMPORTS, 'server/clients'] },
-  { folder: 'server/membership', imports: SUBSYSTEM_IMPORTS },
+  { folder: 'server/membership', imports: [...SUBSYSTEM_IMPORTS, 'server/writes'] },
   {
     folder: 'server/leader',
     imports: [...SUBSYSTEM_IMPORTS, 'catalog', 'server/clients', 'server/writes'],

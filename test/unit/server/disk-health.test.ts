@@ -9,7 +9,11 @@ const LIMIT_MS = 900;
 const TICK_MS = 15;
 
 class FakeDisk {
-  readonly health = new DiskHealth({ limitMs: LIMIT_MS, tickMs: TICK_MS });
+  readonly health = new DiskHealth({
+    limitMs: LIMIT_MS,
+    tickMs: TICK_MS,
+    getPeerLatencyMs: () => 5,
+  });
   nowMs = 0;
   probes = 0;
   /** Duration of a probe write, or undefined while the disk is stalled. */

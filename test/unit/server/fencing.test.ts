@@ -38,6 +38,8 @@ function makeStatus(id: typeof B, overrides: Partial<MemberStatus>): MemberStatu
     peerAuth: 'none',
     slowReaders: [],
     callCounts: [],
+    diskWaitMs: 0,
+    diskLatencyMs: 0,
     time: { boot: 1, ms: 0 },
   } as const;
   return { type: 'status', id: id!, ...counters, ...addresses, ...otherFields, ...overrides };

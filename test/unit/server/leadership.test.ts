@@ -11,11 +11,11 @@ test('a leader with a stalled disk tries one leadership transfer and then steps 
   const trio = new ThreeMemberCluster();
   const { leader, followers } = trio;
   for (const follower of followers) trio.inboundBlocked.add(trio.idOf(follower));
-  leader.parts.leadership.setDiskHealth('stalled');
+  leader.parts.leadership.setDiskOutlier(true);
   trio.advance(100);
   expect(leader.raft.isTransferring).toBe(true);
-  leader.parts.leadership.setDiskHealth('ok');
-  leader.parts.leadership.setDiskHealth('stalled');
+  leader.parts.leadership.setDiskOutlier(false);
+  leader.parts.leadership.setDiskOutlier(true);
   trio.advance(TRANSFER_TIMEOUT_MS);
   expect(leader.raft.isTransferring).toBe(false);
   expect(leader.raft.role).not.toBe('leader');

@@ -52,9 +52,9 @@ test('a leader whose disk stalls transfers leadership and does not campaign unti
   await cluster.until('a leader is elected', () => cluster.leader !== undefined);
   expect([cluster.leader!.name, diskStatus(leader)]).toEqual([healthyFollower.name, 'stalled']);
 
+  for (const sim of cluster.members) sim.start();
   await cluster.until('the stalled disk is healthy again', () => diskStatus(leader) === 'ok');
   expect(cluster.world.nowMs() - stalledAtMs - 8_000).toBeGreaterThan(HEALTHY_AFTER_MS);
-  for (const sim of cluster.members) sim.start();
   await cluster.untilEqual();
   const events = cluster.logMessages
     .filter(({ member }) => member === leader.name)
