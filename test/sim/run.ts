@@ -70,6 +70,12 @@ const SETTLE_MS = 1_500;
 const SUSPECT_HOLD_MS = 2_000;
 /** Time within which every watch of an SDK client gets a bookmark, despite clock drift and delays. */
 const BOOKMARK_WITHIN_MS = QUIET_MS_MAX + 1_000;
+const LONG_SYNC_MS = 2_000;
+/**
+ * Number of syncs in sequence within which slow disks must commit an entry. It covers a split vote,
+ * and the several syncs that a write needs when it starts one of the tiny simulated log segments.
+ */
+const COMMIT_WITHIN_SYNCS = 30;
 const OVERLOAD_PHASE_MS = 12_000;
 /**
  * Maximum time without any cluster during a replacement, and maximum delay between the starts of
@@ -158,6 +164,7 @@ class Simulation {
     await this.#bootstrap();
     await this.#runFaultPhase();
     if (this.#swarm.isReplaced) await this.#runReplacementPhase();
+    if (this.#swarm.hasSlowDiskPhase) await this.#runSlowDiskPhase();
     if (this.#swarm.hasOverloadPhase) await this.#runOverloadPhase();
     if (this.#swarm.leavesDead) this.#cluster.killMembersPermanently(this.#world.stream('dead'));
     this.#cluster.heal();
@@ -172,6 +179,33 @@ class Simulation {
     for (let i = 0; i < 40 && !this.#cluster.isConverged; i++) await this.#advance(20);
     this.#runFinalChecks(healedAtMs);
     return this.#cluster;
+  }
+
+  /**
+   * Makes all disks slow, with all other faults healed. After one long sync, and possibly the loss
+   * of the leadership, the cluster must commit a new entry (P4).
+   */
+  async #runSlowDiskPhase(): Promise<void> {
+    const [cluster, random] = [this.#cluster, this.#world.stream('slow disk phase')];
+    cluster.heal();
+    await this.#waitForLeader();
+    await this.#advance(SETTLE_MS);
+    const syncMs = random.pick([260, 260, 1_000]);
+    for (const sim of cluster.activeMembers) {
+      sim.syncLatencyMs = syncMs;
+      sim.stallDisk(LONG_SYNC_MS);
+    }
+    await this.#advance(LONG_SYNC_MS);
+    const getCores = () => cluster.activeMembers.flatMap(({ member }) => member?.core ?? []);
+    if (random.below(2) === 0) for (const { raft } of getCores()) raft.resign();
+    for (const { parts } of getCores()) parts.digestMarkers.requestSoon();
+    const lastIndex = Math.max(...getCores().map(({ raft }) => raft.lastIndex));
+    const hasCommitted = () => getCores().some(({ raft }) => raft.commitIndex > lastIndex);
+    const dueMs = this.#world.nowMs() + LEADER_WITHIN_MS + COMMIT_WITHIN_SYNCS * syncMs;
+    while (!hasCommitted() && this.#world.nowMs() < dueMs) await this.#advance(20);
+    if (!hasCommitted()) cluster.problem(`P4: nothing is committed while syncs take ${syncMs} ms`);
+    cluster.heal();
+    await this.#advance(syncMs);
   }
 
   /**

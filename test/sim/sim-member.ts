@@ -120,6 +120,8 @@ export class SimMember {
   lastJoinResponse: MembershipResponse | undefined;
   /** Time that every fsync takes in addition to the usual delay. */
   syncLatencyMs = 0;
+  /** Duration of the latest pause. */
+  lastPauseMs = 0;
   #syncsFromMs = 0;
   #diskDelayMsMax: number;
   readonly #random: SeededRandom;
@@ -292,6 +294,7 @@ export class SimMember {
     const process = this.#process;
     if (process.isPaused || !this.#isStarted) return;
     process.pause();
+    this.lastPauseMs = forMs;
     if (scope === 'machine') this.clock.suspend();
     this.#options.world.schedule(forMs, () => {
       if (process === this.#process) this.resume();

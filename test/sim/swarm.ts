@@ -30,6 +30,8 @@ export interface Swarm {
    * clients are paused repeatedly.
    */
   readonly hasOverloadPhase: boolean;
+  /** If true, a phase follows the faults in which all disks are slow and nothing else is wrong. */
+  readonly hasSlowDiskPhase: boolean;
   /** If true, only a majority is healed at the end, and the other members stay down. */
   readonly leavesDead: boolean;
 }
@@ -65,17 +67,13 @@ export function drawSwarm(world: World): Swarm {
   const links = world.stream('links');
   const isNetworkReliable = links.below(5) === 0;
   const tuning = drawTuning(world);
-  const drawnDiskDelayMs = world.stream('disk delay').pick([0, 1, 5, 30]);
   const changesMembers = world.stream('changes members').below(MEMBER_CHANGES_ONE_IN) === 0;
   return {
     members: sizes.pick([1, 3, 3, 3, 3, 3, 3, 5]),
     tuning,
     raftLimits: drawLimits(world.stream('raft limits')),
     storage: drawStorage(world.stream('storage')),
-    diskDelayMsMax: Math.min(
-      drawnDiskDelayMs,
-      shortestElectionMs(tuning) / ELECTION_TO_DISK_DELAY_RATIO,
-    ),
+    diskDelayMsMax: world.stream('disk delay').pick([0, 1, 5, 30]),
     clients: drawFleets(world),
     network: {
       ...drawLink(links),
@@ -85,6 +83,7 @@ export function drawSwarm(world: World): Swarm {
     changesMembers,
     isReplaced: !changesMembers && world.stream('replaced').below(REPLACED_ONE_IN) === 0,
     hasOverloadPhase: !changesMembers && world.stream('stands still').below(OVERLOAD_ONE_IN) === 0,
+    hasSlowDiskPhase: !changesMembers && world.stream('slow disks').below(SLOW_DISKS_ONE_IN) === 0,
     leavesDead: world.stream('dead for ever').below(2) === 0,
   };
 }
@@ -123,16 +122,7 @@ export function drawStormSwarm(world: World): Swarm {
 const REPLACED_ONE_IN = 10;
 const MEMBER_CHANGES_ONE_IN = 4;
 const OVERLOAD_ONE_IN = 10;
-
-/**
- * Caps disk latency at the shortest election timeout divided by this ratio. Members would consider
- * a consistently slower disk unhealthy, and such a cluster could keep no leader.
- */
-const ELECTION_TO_DISK_DELAY_RATIO = 10;
-
-function shortestElectionMs({ electionTicksMin, raftTickMs }: Tuning): number {
-  return electionTicksMin * raftTickMs;
-}
+const SLOW_DISKS_ONE_IN = 8;
 
 /**
  * Raft timings: the tick in milliseconds, then the heartbeat interval and the minimum and maximum

@@ -5,6 +5,7 @@
 import type { SimCluster, StepCheckFactory, TruthTap } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { GroundTruth } from './history.js';
+import { LateWriteChecker } from './inside/late-writes.js';
 import { ProtocolChecker } from './inside/protocol-checker.js';
 import { WhiteBoxChecker } from './inside/white-box-checker.js';
 
@@ -22,6 +23,7 @@ function getWhiteBoxChecker(cluster: SimCluster): WhiteBoxChecker {
 export const STEP_CHECKS: readonly StepCheckFactory[] = [
   getWhiteBoxChecker,
   (cluster) => new ProtocolChecker(cluster),
+  (cluster) => new LateWriteChecker(cluster),
 ];
 
 export const TRUTH_TAP: TruthTap = (cluster) => () => getWhiteBoxChecker(cluster).getGroundTruth();

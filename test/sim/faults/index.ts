@@ -5,13 +5,14 @@ import { createDrift, createWallJumps } from './clocks.js';
 import { createDiskFaults } from './disk.js';
 import { createMemberChanges } from './members.js';
 import { createPartitions } from './partitions.js';
-import { createCrashes, createCrashLoop, createDiskStalls } from './processes.js';
+import { createCrashes, createCrashLoop, createDiskStalls, createSlowDisks } from './processes.js';
 import { createClogs, createReplays, createSwizzle } from './traffic.js';
 
 export const NEMESES: readonly (readonly [name: string, create: NemesisFactory])[] = [
   ['crashes', createCrashes],
   ['crash loop', createCrashLoop],
   ['disk stalls', createDiskStalls],
+  ['slow disks', createSlowDisks],
   ['disk faults', createDiskFaults],
   ['members', createMemberChanges],
   ['partitions', createPartitions],

@@ -68,6 +68,22 @@ export function createDiskStalls(cluster: SimCluster, random: SeededRandom): Nem
   };
 }
 
+/** Makes the syncs of several or all members slow at once, as on shared storage. */
+export function createSlowDisks(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
+  if (random.below(6) > 0) return undefined;
+  const { world, members } = cluster;
+  return {
+    start: () =>
+      world.every(1_000 + random.below(3_000), () => {
+        const latencyMs = random.pick([0, 50, 260, 1_000]);
+        const isAll = random.below(2) === 0;
+        world.count(isAll ? 'every disk slow' : 'some disks slow');
+        for (const sim of members)
+          sim.syncLatencyMs = isAll || random.below(2) === 0 ? latencyMs : 0;
+      }),
+  };
+}
+
 function crash({ world, members }: SimCluster, random: SeededRandom): void {
   const sim = random.pick(members);
   if (sim.isUp) crashOne(world, sim, random);
