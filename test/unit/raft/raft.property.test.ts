@@ -3,6 +3,9 @@
  * members disagree. Method: random walks over clusters of three and five members, with safety
  * checked after each step (in `Cluster`). Then all faults are healed: a leader must be elected, and
  * every entry applied on any member must be applied on all.
+ *
+ * Uniformly random faults rarely hit the few steps after an election or a commit, in which a log is
+ * only partly replicated or durable. Each walk therefore draws a schedule that may aim at them.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +13,7 @@ import type { Random } from '../../../src/lib/environment.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { describeConfiguration } from '../../../src/raft/debug-format.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { createConfiguration, toEntryBatch } from '../../support/raft/entries.js';
+import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 
 /** Creates a small seeded random number generator (xorshift), so that a seed reproduces a walk. */
@@ -26,10 +29,28 @@ function createSeededRandom(seed: number): Random {
   };
 }
 
+/** The probabilities of one walk, in percent. */
+function drawSchedule(random: Random) {
+  const pick = (...values: number[]): number => values[random.below(values.length)]!;
+  return {
+    reorder: pick(0, 10, 100),
+    lossOrDuplicate: pick(0, 0, 16),
+    propose: pick(10, 100),
+    reconfigure: pick(0, 0, 100),
+    /** A new leader crashes with its first entries on its own disk only. */
+    crashAfterElection: pick(0, 50, 70),
+    /** The leader, and the member that was first to apply an entry, crash at once. */
+    crashAfterCommit: pick(0, 30, 80),
+    slowDisk: pick(0, 100, 100),
+  };
+}
+
 class RandomWalk {
   readonly cluster: Cluster;
   readonly names: string[];
   readonly #random: Random;
+  readonly #schedule: ReturnType<typeof drawSchedule>;
+  #lastLeaderTerm = 0;
   #proposalCount = 0;
   #target = 'a';
   readonly #minReadIndexes: number[] = [];
@@ -37,8 +58,18 @@ class RandomWalk {
   constructor(size: number, seed: number) {
     this.#random = createSeededRandom(seed);
     this.names = ['a', 'b', 'c', 'd', 'e'].slice(0, size);
-    const limits = { appendBytesMax: 80, inflightAppendsMax: 3 };
+    this.#schedule = drawSchedule(this.#random);
+    const limits = {
+      appendBytesMax: this.#chance(50) ? 1 : 80,
+      inflightAppendsMax: this.#chance(50) ? 3 : 64,
+    };
     this.cluster = new Cluster(this.names, { random: this.#random, limits });
+    for (const member of this.cluster.members.values())
+      member.isSlow = this.#chance(this.#schedule.slowDisk);
+  }
+
+  #chance(percent: number): boolean {
+    return this.#random.below(100) < percent;
   }
 
   get #randomMember(): string {
@@ -46,34 +77,74 @@ class RandomWalk {
   }
 
   run(steps: number): void {
-    for (let i = 0; i < steps; i++) this.#step(this.#random.below(100));
+    const { everApplied } = this.cluster;
+    for (let i = 0; i < steps; i++) {
+      const appliedCount = everApplied.size;
+      this.#step(this.#random.below(100));
+      this.#maybeCrashNewLeader();
+      if (everApplied.size === appliedCount) continue;
+      if (this.#schedule.reconfigure === 0) this.cluster.checkElectableLogs();
+      this.#maybeCrashAfterCommit();
+    }
     this.cluster.checkLogMatching();
     this.checkReads();
   }
 
   #step(percentile: number): void {
-    if (percentile < 60) this.#deliverOne(percentile);
-    else if (percentile < 80) this.cluster.tick(this.#randomMember, 1 + this.#random.below(4));
-    else if (percentile < 88) this.#propose();
-    else if (percentile < 91) this.#read();
-    else if (percentile < 96) this.#changeDiskState();
+    if (percentile < 52) this.#deliverOne();
+    else if (percentile < 74) this.#syncOne();
+    else if (percentile < 86) this.cluster.tick(this.#randomMember, 1 + this.#random.below(4));
+    else if (percentile < 91) this.#propose();
+    else if (percentile < 95) this.#read();
     else if (percentile < 97) this.#reconfigure();
     else this.#injectFault();
   }
 
-  /**
-   * Delivers a random in-flight message. One in twelve is dropped, and one in twelve is duplicated.
-   */
-  #deliverOne(percentile: number): void {
+  #deliverOne(): void {
     const { pending } = this.cluster;
     if (pending.length === 0) return;
-    const [message] = pending.splice(this.#random.below(pending.length), 1) as [RaftMessage];
-    if (percentile < 5) return;
-    if (percentile < 10) pending.push(message);
+    const position = this.#chance(this.#schedule.reorder) ? this.#random.below(pending.length) : 0;
+    const [message] = pending.splice(position, 1) as [RaftMessage];
+    if (this.#chance(this.#schedule.lossOrDuplicate)) {
+      if (this.#chance(50)) return;
+      pending.push(message);
+    }
     this.cluster.step(message);
   }
 
+  #maybeCrashNewLeader(): void {
+    for (const member of this.cluster.members.values()) {
+      if (member.raft.role !== 'leader' || member.raft.term <= this.#lastLeaderTerm) continue;
+      this.#lastLeaderTerm = member.raft.term;
+      if (!this.#chance(this.#schedule.crashAfterElection)) return;
+      this.#propose();
+      while (member.pendingWriteCount > 0) this.cluster.act(member.id, () => member.persist());
+      this.#failOver([member.id]);
+    }
+  }
+
+  #maybeCrashAfterCommit(): void {
+    if (!this.#chance(this.#schedule.crashAfterCommit)) return;
+    const { members, everApplied } = this.cluster;
+    const informed = [...members.values()].filter(
+      ({ raft, applied }) => raft.role === 'leader' || applied.length === everApplied.size,
+    );
+    this.#failOver(informed.map(({ id }) => id));
+  }
+
+  /** Crashes the members. All but one of them, and those that were down, start again at once. */
+  #failOver(names: readonly string[]): void {
+    const { cluster } = this;
+    const downName = names[this.#random.below(names.length)]!;
+    for (const name of names) cluster.crash(name);
+    for (const name of this.names) {
+      if (name !== downName && !cluster.get(name).isUp) cluster.restart(name);
+      cluster.act(name, ({ raft }) => raft.peerDown(toMemberId(downName)));
+    }
+  }
+
   #propose(): void {
+    if (!this.#chance(this.#schedule.propose)) return;
     const texts = Array.from(
       { length: 1 + this.#random.below(5) },
       () => `v${this.#proposalCount++}`,
@@ -103,10 +174,9 @@ class RandomWalk {
     }
   }
 
-  #changeDiskState(): void {
+  #syncOne(): void {
     this.cluster.act(this.#randomMember, (member) => {
       if (member.pendingWriteCount > 0) member.persist();
-      else member.isSlow = !member.isSlow;
     });
   }
 
@@ -114,6 +184,7 @@ class RandomWalk {
    * Proposes a membership change: a member leaves, joins, or switches between voter and learner.
    */
   #reconfigure(): void {
+    if (!this.#chance(this.#schedule.reconfigure)) return;
     const leader = this.names.find((name) => this.cluster.get(name).raft.isReady);
     if (leader === undefined) return;
     const { configuration } = this.cluster.get(leader).raft;
@@ -133,13 +204,17 @@ class RandomWalk {
   #injectFault(): void {
     const name = this.#randomMember;
     const member = this.cluster.get(name);
-    const kind = this.#random.below(6);
+    const kind = this.#random.below(12);
     if (!member.isUp) this.cluster.restart(name);
     else if (kind === 0) this.cluster.crash(name);
     else if (kind === 1 && member.applied.length > 0) member.checkpoint();
     else if (kind === 2) this.cluster.act(name, (m) => m.raft.peerDown(m.raft.leader ?? m.id));
     else if (kind === 3) this.cluster.isolate(name);
-    else if (kind === 4) this.cluster.heal();
+    else if (kind === 4) this.cluster.cut(name, this.#randomMember);
+    else if (kind === 5)
+      this.cluster.act(this.#randomMember, ({ raft }) => raft.transferLeadership(member.id));
+    else if (kind === 6) member.isSlow = !member.isSlow;
+    else if (kind < 10) this.cluster.heal();
     else if (member.installing !== undefined) this.#install(name);
   }
 
@@ -206,7 +281,7 @@ describe('Raft under random message reordering, loss, crashes and slow disks', (
       const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
       fc.assert(
         fc.property(anySeed, (seed) => runRandomWalk(size, seed)),
-        { numRuns: propertyRuns(40) },
+        { numRuns: propertyRuns(size === 3 ? 150 : 40) },
       );
     },
   );

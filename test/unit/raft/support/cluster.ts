@@ -35,6 +35,8 @@ export class Cluster {
   readonly #cutLinks = new Set<string>();
   readonly #leaderByTerm = new Map<number, string>();
   readonly #appliedByIndex = new Map<number, string>();
+  /** For each index, the term of the member that applied it first. */
+  readonly #appliedInTerm = new Map<number, number>();
   readonly #votes = new Map<string, string>();
 
   constructor(names: readonly string[], options: ClusterOptions = {}) {
@@ -189,6 +191,8 @@ export class Cluster {
       [...member.applied, ...toPlainEntries(member.memory)].map(toIndexAndIdentity),
     );
     for (const [index, identity] of this.#appliedByIndex) {
+      // A delayed vote can elect a leader of a term that has already ended.
+      if (this.#appliedInTerm.get(index)! > member.raft.term) continue;
       if (leaderEntries.get(index) !== identity)
         throw new Error(`leader ${name} lacks entry ${index}`);
     }
@@ -209,6 +213,7 @@ export class Cluster {
           `${name} applied ${identity} at an index where ${knownIdentity} was already applied`,
         );
       this.#appliedByIndex.set(index, identity);
+      if (!this.#appliedInTerm.has(index)) this.#appliedInTerm.set(index, member.raft.term);
     }
     this.#checkedCountByMember.set(name, applied.length);
   }
@@ -231,6 +236,26 @@ export class Cluster {
   checkLogMatching(): void {
     const logs = [...this.members.values()].map((member) => toPlainEntries(member.memory));
     for (const a of logs) for (const b of logs) if (a !== b) checkLogsMatch(a, b);
+  }
+
+  /**
+   * Checks that, if all members lost power now, none could be elected without the last applied
+   * entry. This detects an unsafe commit without that election. All members must be voters.
+   */
+  checkElectableLogs(): void {
+    const index = this.#appliedByIndex.size;
+    const disks = [...this.members].map(([name, { disk }]) => {
+      const entries = [...disk.state, ...toPlainEntries(disk.runs)];
+      return { name, entry: entries[index - 1], last: entries.at(-1) ?? { term: 0, index: 0 } };
+    });
+    for (const { name, entry, last } of disks) {
+      if (entry && toIndexAndIdentity(entry)[1] === this.#appliedByIndex.get(index)) continue;
+      const voters = disks.filter(
+        (voter) => (last.term - voter.last.term || last.index - voter.last.index) >= 0,
+      );
+      if (2 * voters.length > disks.length)
+        throw new Error(`${name} could be elected without the applied entry ${index}`);
+    }
   }
 
   /** All entries ever applied on any member, as a map from index to entry identity. */
