@@ -84,7 +84,7 @@ export const SLICES = {
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},
   'robustness/load': {},
-  'robustness/model-check': {},
+  'robustness/model-check': { debian: ['spin', 'gcc'] },
   'robustness/network': { debian: ['iproute2'] },
   'robustness/processes': { debian: ['iproute2'] },
   'robustness/recovery': { debian: PYTHON_GRPC },
@@ -94,8 +94,8 @@ export const SLICES = {
 };
 
 /**
- * Test directories that are not in the CI rotation. CI always runs the first one; each of the
- * others is a single long-running test file.
+ * Test directories that are not in the CI rotation. CI always runs the first one, and a sample of
+ * each of the others.
  */
 export const NOT_SLICED = ['e2e/core', 'robustness/crash-points', 'robustness/planted-bugs'];
 

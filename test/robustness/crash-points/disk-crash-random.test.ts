@@ -11,6 +11,7 @@ import {
 } from '../../support/crash-points.js';
 import { seed } from '../../support/drill.js';
 import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
+import { isSampled, sample } from '../../support/sample.js';
 import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { straceSkipReason } from '../../support/strace.js';
 
@@ -74,7 +75,7 @@ function generateCrashPoints(
 let reachedCount = 0;
 
 for (const role of ['leader', 'follower'] as const) {
-  test.for(generateCrashPoints(SYSCALLS_WHILE_RUNNING, role.length))(
+  test.for(sample(generateCrashPoints(SYSCALLS_WHILE_RUNNING, role.length), 1))(
     `A4, C20: crash point %i: no acknowledged write is lost when a ${role} is killed in syscall %s, call %i`,
     { timeout: 60_000 },
     async ([i, syscalls, nth], context) => {
@@ -86,7 +87,7 @@ for (const role of ['leader', 'follower'] as const) {
   );
 }
 
-test.for(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0))(
+test.for(sample(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0), 1))(
   'C14: crash point %i: no acknowledged write is lost when a member catching up at startup is killed in syscall %s, call %i',
   { timeout: 60_000 },
   async ([i, syscalls, nth], context) => {
@@ -99,5 +100,6 @@ test.for(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0))(
 
 test('A4, C14, C20: enough of the random crash points are actually reached', (context) => {
   skipIfMissing(context, straceSkipReason);
+  context.skip(isSampled, 'only a sample of the crash points was run');
   expect(reachedCount).toBeGreaterThan(POINTS);
 });

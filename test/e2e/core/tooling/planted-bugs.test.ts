@@ -2,38 +2,13 @@
  * Checks that the patches used for mutation testing ("planted bugs") still apply to the current
  * code. `node test/tools/planted-bugs.mjs` separately verifies that the tests detect each mutation.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseSync } from 'rolldown/utils';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { plantedBugs } from '../../../support/planted-bugs.js';
 import { WORLDS } from '../../../support/raft/worlds/published.js';
 import { compile } from '../../../tools/builds.mjs';
-
-interface PlantedBug {
-  readonly name: string;
-  readonly rule: string;
-  readonly bug: string;
-  /**
-   * Maximum number of simulator seeds that may be needed to detect this mutation. Unset if the
-   * model checker detects it instead.
-   */
-  readonly seedsMax?: number;
-  /**
-   * Name of the Raft model-checker scenario that detects this mutation, if the simulator does not.
-   */
-  readonly world?: string;
-  readonly edits: readonly {
-    readonly file: string;
-    readonly find: string;
-    readonly replace: string;
-  }[];
-}
-
-const TABLES_DIR = join(import.meta.dirname, '../../../sim/planted');
-const tables = readdirSync(TABLES_DIR).filter((name) => name.endsWith('.json'));
-const plantedBugs = tables.flatMap(
-  (name) => JSON.parse(readFileSync(join(TABLES_DIR, name), 'utf8')) as PlantedBug[],
-);
 
 describe('each planted bug', () => {
   let build = '';
