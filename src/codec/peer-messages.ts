@@ -257,6 +257,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     batch: BATCH,
     sentAt: MEMBER_TIME,
     timeoutsMs: listOf(COUNT),
+    usesSeq: listOf(FLAG),
   },
   forwardReply: { boot: COUNT, next: COUNT, accepting: FLAG },
   sessionReport: { number: COUNT, touched: SESSIONS, closed: SESSIONS },
@@ -324,7 +325,7 @@ export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): voi
 export function estimateBytes(message: PeerMessage): number {
   switch (message.type) {
     case 'forward':
-      return 48 + message.batch.bytes.length + 6 * message.batch.count;
+      return 48 + message.batch.bytes.length + 7 * message.batch.count;
     case 'sessionReport':
       return 32 + 12 * (message.touched.length + message.closed.length);
     case 'checkHeartbeats':

@@ -218,8 +218,9 @@ export interface StreamOperation {
   readonly timeoutMs: number;
   /**
    * For a write: the time in milliseconds after which it must no longer enter the log, because the
-   * client's own caller has given up. It then fails with TIMEOUT, and its `seq` stays unused.
-   * `timeout_ms` always has this effect too.
+   * client's own caller has given up. A no-op then uses its `seq`, so that later writes proceed,
+   * and it fails with ABORTED. With several attempts, SEQ_REUSED means that one of them was late
+   * and another may have been applied. A write that misses `timeout_ms` leaves its `seq` unused.
    */
   readonly proposalTimeoutMs: number;
   readonly open: OpenSessionRequest | undefined;

@@ -156,7 +156,7 @@ export interface Skip {
 
 /**
  * A no-op that the leader appends in place of a forwarded write whose deadline has passed or whose
- * client is gone. It consumes the write's request number, but no session sequence number.
+ * client is gone. It consumes the write's request number; see `Forward.usesSeq` for its `seq`.
  */
 interface Cancel {
   readonly kind: 'cancel';

@@ -66,6 +66,8 @@ export interface Forward {
   readonly sentAt: MemberTime;
   /** For each command, how long after `sentAt` the leader may append it. 0 cancels it. */
   readonly timeoutsMs: readonly number[];
+  /** For each command, whether it uses its session sequence number even if it is cancelled. */
+  readonly usesSeq: readonly boolean[];
 }
 
 /**

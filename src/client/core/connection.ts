@@ -31,6 +31,7 @@ import {
   operationTimeoutError,
   poisonRequestError,
   sessionEndedError,
+  toLateWriteError,
   unreachableError,
   withOutcome,
 } from './operation.js';
@@ -384,6 +385,8 @@ export class Connection {
   }
 
   #onFailure(operation: Operation, detail: wire.ErrorDetail): void {
+    const lateError = toLateWriteError(operation, detail);
+    if (lateError !== undefined) return this.#outbox.fail(operation, lateError);
     const isTransaction = operation.message.transact !== undefined;
     const error = fromErrorDetail(detail, this.#stream.endpoint, isTransaction);
     const errorAction = classifyErrorResponse(detail, operation.isWrite);

@@ -493,6 +493,17 @@ export function classifyErrorResponse(detail: wire.ErrorDetail, isWrite: boolean
   return isWrite && isUnknown && detail.code === 'ABORTED' ? 'resend' : 'final';
 }
 
+/** Returns the caller's error if the response means that a write missed its proposal timeout. */
+export function toLateWriteError(
+  { isWrite, timeoutMs }: Operation,
+  detail: wire.ErrorDetail,
+): RollcallError | undefined {
+  const isSkipped = detail.code === 'ABORTED' && wasNotApplied(detail);
+  if (!isWrite || !(isSkipped || detail.code === 'SEQ_REUSED')) return undefined;
+  const outcome = isSkipped ? 'not-applied' : 'unknown';
+  return new RollcallError('TIMEOUT', `request timed out after ${timeoutMs} ms`, { outcome });
+}
+
 export function isMemberAtFault(code: string): boolean {
   return MEMBER_FAULT_CODES.has(code);
 }

@@ -26,7 +26,7 @@ import type { RoutingIndex } from '../clients/routing-index.js';
 import type { SessionTracker } from '../clients/session-tracking.js';
 import type { RecentEvents } from '../events/recent-events.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
-import { WRITE_CANCELLED } from '../writes/write-deadlines.js';
+import { failCancelledWrite } from '../writes/write-deadlines.js';
 import type { OriginQueue } from '../writes/write-forwarding.js';
 
 /**
@@ -216,7 +216,7 @@ export class Applier {
     const slot = this.#deps.changes.markApplied(envelope.origin.number);
     const { outcome, revision } = applied;
     const { connection } = slot;
-    if (envelope.kind === 'cancel') return connection.fail(slot, WRITE_CANCELLED);
+    if (envelope.kind === 'cancel') failCancelledWrite(slot, envelope, outcome);
     if (outcome.type === 'attached') this.#deps.sessions.attached(connection, outcome);
     connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision });
   }

@@ -7,7 +7,7 @@
 
 import { FairQueue, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
 import { ByteWriter } from '../../codec/byte-buffer.js';
-import { encodeBody, encodeCommand, getVersionAfter } from '../../codec/command.js';
+import { encodeBody, encodeCommand, getVersionAfter, peekEnvelope } from '../../codec/command.js';
 import { assert } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import { memberIdentity } from '../../model/access.js';
@@ -30,7 +30,7 @@ import {
 import type { PeerOutbox } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
 import type { MemberClocks } from './member-clocks.js';
-import { failOverdueWrite, getProposalTimeoutMs } from './write-deadlines.js';
+import { failOverdueWrite, getProposalTimeoutMs, usesSeqIfCancelled } from './write-deadlines.js';
 
 interface ForwardingDeps {
   readonly raft: Pick<Raft, 'leader' | 'role'>;
@@ -72,8 +72,8 @@ export class WriteForwarder {
     const { boot } = changes;
     for (const { first, batch } of changes.takeUnsent(this.#tuning.forwardWindowBytes)) {
       if (raft.role !== 'leader') this.forwarded += batch.count;
-      const timeoutsMs = changes.getTimeoutsMs(first, batch.count, nowMs);
-      outgoing.send(leader, { type: 'forward', boot, first, batch, sentAt, timeoutsMs });
+      const { timeoutsMs, usesSeq } = changes.getDeadlines(first, batch.count, nowMs);
+      outgoing.send(leader, { type: 'forward', boot, first, batch, sentAt, timeoutsMs, usesSeq });
     }
   }
 
@@ -209,13 +209,20 @@ export class OriginQueue {
     return toSend;
   }
 
-  /** Returns the remaining timeouts of `count` unapplied writes, from request number `first`. */
-  getTimeoutsMs(first: number, count: number, nowMs: number): number[] {
+  /** Returns the deadlines of `count` unapplied writes, from request number `first`. */
+  getDeadlines(
+    first: number,
+    count: number,
+    nowMs: number,
+  ): Pick<Forward, 'timeoutsMs' | 'usesSeq'> {
     const timeoutsMs: number[] = [];
-    const offset = first - this.#applied - 1;
-    for (let i = 0; i < count; i++)
-      timeoutsMs.push(getProposalTimeoutMs(this.#slots.at(offset + i)!, nowMs));
-    return timeoutsMs;
+    const usesSeq: boolean[] = [];
+    for (let number = first; number < first + count; number++) {
+      const slot = this.#slots.at(number - this.#applied - 1)!;
+      timeoutsMs.push(getProposalTimeoutMs(slot, nowMs));
+      usesSeq.push(usesSeqIfCancelled(slot));
+    }
+    return { timeoutsMs, usesSeq };
   }
 
   /**
@@ -415,7 +422,7 @@ const NO_SENDER = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0, identiti
 
 /** Returns the forwarded batch, with a no-op in place of each write whose timeout has passed. */
 function cancelOverdue(member: MemberId, forward: Forward, transitMs: number): EntryBatch {
-  const { boot, first, batch, timeoutsMs } = forward;
+  const { boot, first, batch, timeoutsMs, usesSeq } = forward;
   if (timeoutsMs.every((timeoutMs) => timeoutMs > transitMs)) return batch;
   const builder = new BatchBuilder();
   const body = encodeBody({ kind: 'cancel' });
@@ -423,7 +430,10 @@ function cancelOverdue(member: MemberId, forward: Forward, transitMs: number): E
     const entry = batch.bytes.subarray(batch.offsets[i], batch.offsets[i + 1]);
     const origin = { member, boot, number: first + i };
     if (timeoutMs > transitMs) builder.writer.raw(entry);
-    else encodeCommand({ ...NO_SENDER, kind: 'cancel', origin }, body, builder.writer);
+    else {
+      const sender = (usesSeq[i] && peekEnvelope(entry)) || NO_SENDER;
+      encodeCommand({ ...sender, kind: 'cancel', origin }, body, builder.writer);
+    }
     builder.endEntry();
   }
   return builder.take();
@@ -633,7 +643,8 @@ export class WriteAdmission {
     const backlog = this.#backlogs.get(slot.connection)!;
     this.#addQueuedBytes(backlog.quotaKey, -queueCost(body));
     if (--backlog.count === 0) this.#backlogs.delete(slot.connection);
-    if (getProposalTimeoutMs(slot, nowMs) > 0) this.#admit(backlog.quotaKey, change);
+    if (getProposalTimeoutMs(slot, nowMs) > 0 || usesSeqIfCancelled(slot))
+      this.#admit(backlog.quotaKey, change);
     else failOverdueWrite(slot, false);
   }
 

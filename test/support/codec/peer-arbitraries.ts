@@ -42,6 +42,7 @@ export function anyForward(): fc.Arbitrary<PeerMessage> {
       type: 'forward',
       ...header,
       timeoutsMs,
+      usesSeq: timeoutsMs.map((timeoutMs) => timeoutMs > 500),
       batch: { count: entries.length, offsets, bytes },
     };
   });

@@ -97,6 +97,7 @@ export function forward(first: number, size = 10): Forward {
     type: 'forward',
     sentAt: { boot: 1, ms: 0 },
     timeoutsMs: [5_000],
+    usesSeq: [false],
     boot: 1,
     first,
     batch: { count: 1, offsets: Uint32Array.of(0, size), bytes },

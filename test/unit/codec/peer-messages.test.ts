@@ -86,6 +86,7 @@ describe('peer messages', () => {
         type: 'forward',
         sentAt: { boot: 1, ms: 0 },
         timeoutsMs: [5_000],
+        usesSeq: [false],
         boot: 1,
         first: 1,
         batch: { count: 1, offsets: Uint32Array.of(0, 3), bytes: Uint8Array.of(1, 2, 3) },

@@ -13,7 +13,11 @@ import { OTHER } from './support.js';
 function makeForward(first: number, count: number, boot = 1): Forward {
   const offsets = Uint32Array.from({ length: count + 1 }, (_, i) => i);
   const bytes = Uint8Array.from({ length: count }, (_, i) => first + i);
-  const deadlines = { sentAt: { boot: 1, ms: 0 }, timeoutsMs: Array(count).fill(5_000) };
+  const deadlines = {
+    sentAt: { boot: 1, ms: 0 },
+    timeoutsMs: Array(count).fill(5_000),
+    usesSeq: [],
+  };
   return { type: 'forward', boot, first, ...deadlines, batch: { count, offsets, bytes } };
 }
 

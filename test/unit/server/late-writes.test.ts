@@ -63,15 +63,14 @@ test('the write of a client that has disconnected is not resent, but its session
   expect(cluster.leader.tree.sessionCount).toBe(0);
 });
 
-test('a session write that misses its proposal timeout leaves its sequence number unused', () => {
-  const { cluster, client, heal } = createPartitionedSession();
+test('a session write that misses its proposal timeout does not fail the later ones', () => {
+  const { client, heal } = createPartitionedSession();
   const header = { id: 9, seq: 1, timeoutMs: 60_000, proposalTimeoutMs: 200 };
   client.submit({ type: 'write', ...header, kind: 'create', body: encodeBody(create('/a')) });
+  client.write(create('/a'), 2);
   heal();
-  client.write(create('/a'), 1);
-  cluster.advance(200);
   expect(getResponses(client)).toMatchObject([
-    { code: 'TIMEOUT', outcome: 'not-applied' },
+    { code: 'ABORTED', outcome: 'not-applied' },
     { outcome: { type: 'created' } },
   ]);
 });
