@@ -262,6 +262,11 @@ export interface StreamOperation {
    * reported anyway, because it may have matched before, so the client must filter too.
    */
   readonly watchFilter: InstanceFilter | undefined;
+  /**
+   * For a registration: asks the member to watch the instance's node from the revision of the
+   * registration on. The member may decline; see `OperationResponse.watching`.
+   */
+  readonly watchInstance: boolean;
   /** Name of the oneof field that is set. */
   readonly operation?:
     | 'open'
@@ -377,6 +382,11 @@ export interface OperationResponse {
   readonly getSession: GetSessionResponse | undefined;
   /** The revision at which the operation completed, for operations that have no other result. */
   readonly done: number | undefined;
+  /**
+   * True if the member has started the watch that `watch_instance` asked for, under the ID of this
+   * operation. Otherwise the client must start the watch itself.
+   */
+  readonly watching: boolean;
   /** Name of the oneof field that is set. */
   readonly result?:
     | 'error'

@@ -334,6 +334,8 @@ export interface WriteRequest extends RequestBase {
   readonly proposalTimeoutMs?: number | undefined;
   /** For access rule changes: the risks that the client has explicitly confirmed. */
   readonly accepts?: ConfirmedRisks;
+  /** For a registration: asks for a watch of the instance's node, under this request's ID. */
+  watchesInstance?: boolean;
 }
 
 export interface ConfirmedRisks {
@@ -496,7 +498,12 @@ export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'mo
 
 export type Delivery =
   /** The outcome of an applied write, which may be a rejection by the state machine. */
-  | (Reply & { readonly type: 'outcome'; readonly outcome: Outcome })
+  | (Reply & {
+      readonly type: 'outcome';
+      readonly outcome: Outcome;
+      /** True if the watch that `watchesInstance` asked for has started. */
+      readonly isWatching?: boolean;
+    })
   | (Reply & { readonly type: 'queryResult'; readonly result: QueryResult })
   | (Failure & { readonly type: 'failure'; readonly id: number; readonly retryAfterMs: number })
   | { readonly type: 'events'; readonly watch: number; readonly batch: EventBatch }

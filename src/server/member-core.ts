@@ -611,7 +611,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     integrity.onMarkerApplied(revision);
   };
   const eventConsumers = { watches, counts, routing, recent, leading, onLeaderCommandApplied };
-  const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer };
+  const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer, intake };
   recent.services.reset(options.appliedAt.time);
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {

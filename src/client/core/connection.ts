@@ -326,6 +326,7 @@ export class Connection {
     else if (live !== undefined) this.watches.confirm(live);
     else if (stale !== undefined) this.watches.markStale(stale.ageMs);
     else if (ended !== undefined) this.#onSessionEnded(ended.cause);
+    if (response?.watching === true) this.watches.stopUnlessAdopted(response.id);
   }
 
   #onResponse(response: wire.OperationResponse): void {

@@ -98,6 +98,21 @@ export class WatchSet implements WatchConnection {
     onChanged();
   }
 
+  /** Binds a new watch to one that the member has started under the ID of a registration. */
+  adopt(watch: TreeWatch, id: number): void {
+    if (!this.#pending.delete(watch)) return;
+    this.#running.set(id, watch);
+    this.#ids.set(watch, id);
+    watch.markEstablished();
+  }
+
+  /** Cancels a watch that the member has started for a registration whose result was not used. */
+  stopUnlessAdopted(id: number): void {
+    if (this.#running.has(id)) return;
+    this.#idsToUnwatch.push(id);
+    this.#options.onChanged();
+  }
+
   stopWatch(watch: TreeWatch): void {
     this.#remove(watch);
     if (this.#fatalError === undefined) this.#options.onChanged();

@@ -97,6 +97,10 @@ export class TreeWatch implements api.Watch {
     return this.#isEstablished;
   }
 
+  markEstablished(): void {
+    this.#isEstablished = true;
+  }
+
   /** Returns true if a rejection with this error code ends the watch permanently. */
   isFatalError(code: string): boolean {
     return code !== 'DENIED' || !this.#retryIfDenied;

@@ -26,14 +26,10 @@ import {
   checkState,
   checkText,
 } from '../core/validate-arguments.js';
-import {
-  LINEARIZABLE,
-  planDeregister,
-  planUpdate,
-  type RegisterResult,
-} from '../discovery/catalog-operations.js';
+import { LINEARIZABLE, planDeregister, planUpdate } from '../discovery/catalog-operations.js';
 import type { CallOptions, InstancePatch } from '../types.js';
 import { adoptInstance, type DesiredInstance, registerInstance } from './instance-writes.js';
+import type { WatchedRegisterResult } from './node-watch.js';
 import type { GetCallOptions, ResumableSession } from './resumable-session.js';
 
 /**
@@ -126,7 +122,7 @@ export class IdClaim {
   async register(
     connection: Connection,
     { timeoutMs, signal }: CallOptions,
-  ): Promise<RegisterResult> {
+  ): Promise<WatchedRegisterResult> {
     const { time } = this.#deps;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
@@ -157,7 +153,7 @@ export class IdClaim {
   async #registerOnce(
     connection: Connection,
     { timeoutMs, signal }: CallOptions,
-  ): Promise<RegisterResult> {
+  ): Promise<WatchedRegisterResult> {
     const { time, closeSignal } = this.#deps;
     const { spec, maintenance, options } = this;
     const checks = this.checks.all;
@@ -187,7 +183,7 @@ export class IdClaim {
     connection: Connection,
     desired: DesiredInstance,
     getOptions: GetCallOptions,
-  ): Promise<RegisterResult> {
+  ): Promise<WatchedRegisterResult> {
     const { resumableSession } = this.#deps;
     const path = instancePath(desired.spec.service, desired.spec.id);
     const inherited = resumableSession && (await resumableSession.prepare(connection, getOptions));

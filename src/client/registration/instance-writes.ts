@@ -25,6 +25,7 @@ import {
   planUpdate,
   type RegisterResult,
 } from '../discovery/catalog-operations.js';
+import { type WatchedRegisterResult, withNodeWatch } from './node-watch.js';
 import type { GetCallOptions } from './resumable-session.js';
 
 export interface DesiredInstance {
@@ -49,7 +50,7 @@ export async function registerInstance(
   { connection, getOptions }: Writer,
   { spec, checks, maintenance, options }: DesiredInstance,
   progress: { mayBeRegistered: boolean },
-): Promise<RegisterResult> {
+): Promise<WatchedRegisterResult> {
   const { takeover, static: isStatic, protocolData } = options;
   // A register request cannot carry maintenance mode, so the instance is DOWN until that is set.
   const firstSpec = maintenance === undefined ? spec : { ...spec, state: 'DOWN' as const };
@@ -57,12 +58,13 @@ export async function registerInstance(
   progress.mayBeRegistered = true;
   try {
     const plan = planRegister(firstSpec, { takeover, static: isStatic, protocolData }, checks);
+    if (maintenance === undefined)
+      return await connection.call(withNodeWatch(plan, connection.watches), getOptions());
     result = await connection.call(plan, getOptions());
   } catch (error) {
     if (isRollcallError(error) && error.outcome === 'not-applied') progress.mayBeRegistered = false;
     throw error;
   }
-  if (maintenance === undefined) return result;
   const { instance } = result;
   await connection.call(planSetMaintenance(instance, maintenance), getOptions());
   const { revision } = await connection.call(planUpdate(spec, instance.incarnation), getOptions());

@@ -3,7 +3,9 @@ import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { DELIBERATE_REMOVAL_MESSAGES } from '../../codec/leave-reason.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
-import { TreeWatch, type WatchConnection } from '../core/watch.js';
+import type { OperationPlan } from '../core/operation.js';
+import { TreeWatch, type WatchConnection, type WatchListener } from '../core/watch.js';
+import type { WatchSet } from '../core/watch-set.js';
 import type { RegisterResult } from '../discovery/catalog-operations.js';
 import type { TreeChange, WatchEvent } from '../types.js';
 
@@ -23,6 +25,31 @@ export interface InstanceNodeListener {
  */
 type RegisterResultWithEpoch = RegisterResult & { readonly clusterEpoch: string };
 
+export interface WatchedRegisterResult extends RegisterResult {
+  /** The node's watch, if the member has started it. The receiver must use or close it. */
+  readonly watch?: TreeWatch;
+}
+
+/** Makes a register request also start the watch of the node, which saves a request. */
+export function withNodeWatch(
+  plan: OperationPlan<RegisterResult>,
+  watches: WatchSet,
+): OperationPlan<WatchedRegisterResult> {
+  return {
+    ...plan,
+    message: { ...plan.message, watchInstance: true },
+    // The watch is created here, because its events may follow in the same frame.
+    parseResponse: (response) => {
+      const result = plan.parseResponse(response);
+      if (!response.watching) return result;
+      const path = instancePath(result.instance.service, result.instance.id);
+      const watch = new TreeWatch(watches, path, { scope: 'node', from: result.revision });
+      watches.adopt(watch, response.id);
+      return { ...result, watch };
+    },
+  };
+}
+
 export class InstanceNodeWatch {
   readonly #watches: WatchConnection;
   readonly #listener: InstanceNodeListener;
@@ -36,6 +63,7 @@ export class InstanceNodeWatch {
     watches: WatchConnection,
     registerResult: RegisterResultWithEpoch,
     listener: InstanceNodeListener,
+    startedWatch?: TreeWatch,
   ) {
     const { service, id } = registerResult.instance;
     this.#watches = watches;
@@ -43,9 +71,15 @@ export class InstanceNodeWatch {
     this.#path = instancePath(service, id);
     this.#revision = registerResult.revision;
     this.#registered = registerResult;
-    // Start from a snapshot. It is cheaper for a member than replaying the event history, which is
-    // long during a registration storm.
-    this.#startWatch('snapshot');
+    if (startedWatch === undefined) {
+      // Start from a snapshot. It is cheaper for a member than replaying the event history, which
+      // is long during a registration storm.
+      this.#startWatch('snapshot');
+    } else {
+      const { onEvent, onEnd } = this.#useWatch(startedWatch);
+      // Unlike `deliverTo`, this also delivers the events that arrived with the response.
+      startedWatch.subscribe(onEvent, onEnd);
+    }
   }
 
   close(): void {
@@ -57,6 +91,11 @@ export class InstanceNodeWatch {
   #startWatch(from: 'snapshot' | number): void {
     this.close();
     const watch = new TreeWatch(this.#watches, this.#path, { scope: 'node', from });
+    watch.deliverTo(this.#useWatch(watch));
+  }
+
+  /** Makes the watch the current one, and returns the listener for its events. */
+  #useWatch(watch: TreeWatch): WatchListener {
     this.#watch = watch;
     const onEvent = (onEvent: WatchEvent): void => {
       if (watch === this.#watch) this.#onEvent(onEvent);
@@ -67,7 +106,7 @@ export class InstanceNodeWatch {
       if (watch === this.#watch && error !== undefined && watch.isEstablished)
         this.#listener.onMissing();
     };
-    watch.deliverTo({ onEvent, onEnd });
+    return { onEvent, onEnd };
   }
 
   #onEvent(event: WatchEvent): void {

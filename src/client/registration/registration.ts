@@ -20,6 +20,7 @@ import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operation.js';
 import { checkNonNegativeInteger, checkOptions, checkText } from '../core/validate-arguments.js';
+import type { TreeWatch } from '../core/watch.js';
 import {
   planDeregister,
   planRemoveCheck,
@@ -42,7 +43,11 @@ import {
   revertPatch,
 } from './id-claim.js';
 import { rebuildInstance, withMaintenanceReason } from './instance-writes.js';
-import { InstanceNodeWatch } from './node-watch.js';
+import {
+  type InstanceNodeListener,
+  InstanceNodeWatch,
+  type WatchedRegisterResult,
+} from './node-watch.js';
 import type { ResumableSession } from './resumable-session.js';
 
 export interface RegistrationDeps {
@@ -485,21 +490,21 @@ export class ServiceRegistration implements api.Registration {
     return this.instance;
   }
 
-  #onRegistered(registerResult: RegisterResult): void {
-    if (this.#isEnded) return;
+  #onRegistered({ watch, ...registerResult }: WatchedRegisterResult): void {
+    if (this.#isEnded) return void watch?.close();
     this.#registered = registerResult;
     this.#clusterEpoch = this.#connection.watches.clusterEpoch;
     this.#failures = 0;
     this.#authErrors.clear();
     this.#states.set('REGISTERED');
-    this.#startMonitoring();
+    this.#startMonitoring(watch);
   }
 
   /**
    * Starts monitoring the instance's node for external changes, its session for loss, and its
    * detected address for changes.
    */
-  #startMonitoring(): void {
+  #startMonitoring(watch?: TreeWatch): void {
     this.#stopListening();
     const connection = this.#connection;
     const { state, mayHaveExpired } = connection.sessionManager;
@@ -509,12 +514,13 @@ export class ServiceRegistration implements api.Registration {
     if (this.#detectedAddress !== undefined)
       this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
     const registerResult = { ...this.#registered!, clusterEpoch: this.#clusterEpoch };
-    this.#nodeWatch = new InstanceNodeWatch(connection.watches, registerResult, {
+    const listener: InstanceNodeListener = {
       onChanged: (registerResult) => this.#onWritten(registerResult),
       onMissing: () => this.#scheduleReregister(),
       onReplaced: (reason, replacingInstance) => this.#onReplaced(reason, replacingInstance),
       onDeregistered: (reason) => void this.#end('DEREGISTERED', reason),
-    });
+    };
+    this.#nodeWatch = new InstanceNodeWatch(connection.watches, registerResult, listener, watch);
     if (!this.#claim.options.static) this.#onSessionState();
   }
 

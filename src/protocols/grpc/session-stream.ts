@@ -170,6 +170,7 @@ export class SessionStream extends AttachedCall {
     const header = { id, seq, timeoutMs, proposalTimeoutMs };
     const request = operation.toRequest(message[name!] as never, header, this.#caller, message);
     if (!(request instanceof RollcallError)) {
+      if (message.watchInstance && request.type === 'write') request.watchesInstance = true;
       const { responseContext: responseState } = request;
       this.#pending.set(id, {
         operation,
@@ -253,10 +254,13 @@ export class SessionStream extends AttachedCall {
    * earlier watch with the same ID.
    */
   #recordWatchFilter(
-    { id, type }: SuccessDelivery | FailureDelivery,
+    delivery: SuccessDelivery | FailureDelivery,
     { operation, responseState }: PendingOperation,
   ): void {
-    if (operation !== WATCH || type !== 'outcome') return;
+    if (delivery.type !== 'outcome') return;
+    const { id, isWatching } = delivery;
+    if (isWatching) this.#watchFilters.delete(id);
+    if (operation !== WATCH) return;
     if (responseState === undefined) this.#watchFilters.delete(id);
     else this.#watchFilters.set(id, responseState as SharedFilter);
   }
@@ -463,8 +467,9 @@ function addResponse(
   );
   if (response instanceof RollcallError)
     return addError(frames, id, { error: response, position: 0 });
+  const watching = (delivery.type === 'outcome' && delivery.isWatching) || undefined;
   if (response === undefined) frames.add({ response: { id, done: revision } });
-  else frames.add({ response: { id, [operation.field!]: response } });
+  else frames.add({ response: { id, watching, [operation.field!]: response } });
   return 'OK';
 }
 

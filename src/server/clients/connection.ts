@@ -49,6 +49,8 @@ export interface Slot {
   /** The client's identities at the time of the request. */
   readonly identities: readonly string[];
   work: ReadRequest | WatchStart | undefined;
+  /** True if the instance that the request registers is to be watched. */
+  watchesInstance: boolean;
   /**
    * For reads: the log index that this member must have applied first. Infinity until the leader
    * has returned the read index.
@@ -264,6 +266,7 @@ export class ClientConnection implements Attachment, Subscriber {
       proposeByMs: deadlineMs,
       identities: this.binding.identities,
       work,
+      watchesInstance: false,
       index: Number.POSITIVE_INFINITY,
       done: undefined,
       bytes: 0,

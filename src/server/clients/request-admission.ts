@@ -39,6 +39,7 @@ import type {
   WriteRequest,
 } from '../member-api.js';
 import type { Tuning } from '../tuning-parameters.js';
+import { canWatch } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { AuthzPrecheck } from './authz-precheck.js';
 import type { CallStatsStore } from './call-stats.js';
@@ -203,6 +204,7 @@ export class RequestAdmission {
     if (denial === 'waiting') return;
     binding.markAccepted(seq);
     const slot = this.#openWriteSlot(connection, request);
+    slot.watchesInstance = request.watchesInstance === true;
     if (denial === undefined) return changes.add(sender, request.body, slot);
     const bodyHash = hashBody(kind, request.body);
     const body = encodeBody({ kind: 'refuse', bodyHash, rejection: denial });
@@ -338,6 +340,32 @@ export class RequestAdmission {
     const qualifiedWatch = this.#qualifyWatch(request, connection.binding.root);
     const slot = this.#admit(connection, request, qualifiedWatch);
     if (slot !== undefined) this.#deps.reads.addWatch(slot, qualifiedWatch);
+  }
+
+  /**
+   * Starts the watch of an instance that the slot's request has just registered. Returns false if
+   * the watch is not allowed, or if its events could overtake the response. The client then sends
+   * a watch request, which waits or gets the error.
+   */
+  watchInstance(slot: Slot, relativePath: string): boolean {
+    const { connection, id, identities } = slot;
+    const { binding } = connection;
+    if (!connection.isNext(slot) || this.#checkWatchLimit(binding) !== undefined) return false;
+    const { tree } = this.#deps.state;
+    const path = qualifyPath(binding.root, relativePath);
+    const watch: WatchStart = {
+      type: 'watch',
+      id,
+      timeoutMs: 0,
+      watch: id,
+      path,
+      scope: 'node',
+      start: 'now',
+    };
+    if (tree.rbac.mode !== 'open' && !canWatch(tree.rbac, identities, watch)) return false;
+    if (!tree.isAllowedByNodeAcl(path, identities)) return false;
+    this.#deps.watches.start(connection, watch);
+    return true;
   }
 
   /**

@@ -22,6 +22,7 @@ import {
 import type { InstanceCounts } from '../clients/instance-counts.js';
 import type { ReadAuthorizer } from '../clients/read-authorizer.js';
 import type { ReadScheduler } from '../clients/read-scheduler.js';
+import type { RequestAdmission } from '../clients/request-admission.js';
 import type { RoutingIndex } from '../clients/routing-index.js';
 import type { SessionTracker } from '../clients/session-tracking.js';
 import type { RecentEvents } from '../events/recent-events.js';
@@ -52,6 +53,7 @@ export interface ApplierDeps {
   readonly changes: OriginQueue;
   readonly reads: ReadScheduler;
   readonly watches: WatchHub;
+  readonly intake: Pick<RequestAdmission, 'watchInstance'>;
   readonly sessions: SessionTracker;
   readonly authorizer: ReadAuthorizer;
   readonly recent: RecentEvents;
@@ -218,7 +220,14 @@ export class Applier {
     const { connection } = slot;
     if (envelope.kind === 'cancel') failCancelledWrite(slot, envelope, outcome);
     if (outcome.type === 'attached') this.#deps.sessions.attached(connection, outcome);
-    connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision });
+    // A retry gets a stored result, and the instance may have changed since its revision.
+    const isWatching =
+      slot.watchesInstance &&
+      outcome.type === 'registered' &&
+      revision === this.#deps.state.tree.revision &&
+      this.#deps.intake.watchInstance(slot, outcome.path);
+    connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision, isWatching });
+    if (isWatching) connection.release(slot);
   }
 
   /**
