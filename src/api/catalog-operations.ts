@@ -9,6 +9,7 @@ import { encodeSettings, validateSettings } from '../codec/service-settings.js';
 import { toValidationError } from '../codec/validation-error.js';
 import type * as wire from '../gen/index.js';
 import { ANY_VERSION, type SetSettings } from '../model/command.js';
+import type { RegisteredOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision } from '../model/id-types.js';
 import type { Instance, InstanceFilter, InstanceState } from '../model/instance.js';
@@ -52,12 +53,18 @@ const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
     const request = toWriteRequest(parsed.body, header);
     return request instanceof RollcallError ? request : { ...request, responseContext: parsed };
   },
-  toResponse: (delivery, { spec, body }: ParsedRegistration) => {
-    const registerOutcome = expectOutcome(delivery, 'registered');
-    const instance = toInstanceMessage(toRegisteredInstance(spec, body, registerOutcome));
-    return { instance, revision: delivery.revision, tookOver: registerOutcome.tookOver };
-  },
+  toResponse: (delivery, parsed: ParsedRegistration) =>
+    toRegisterResponse(parsed, expectOutcome(delivery, 'registered'), delivery.revision),
 };
+
+export function toRegisterResponse(
+  { spec, body }: ParsedRegistration,
+  outcome: RegisteredOutcome,
+  revision: number,
+) {
+  const instance = toInstanceMessage(toRegisteredInstance(spec, body, outcome));
+  return { instance, revision, tookOver: outcome.tookOver };
+}
 
 const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = {
   toRequest: (message, header, caller) => {

@@ -8,7 +8,7 @@
 import { encodeBody, validateBody } from '../codec/command.js';
 import { Consistency } from '../gen/index.js';
 import { assert } from '../lib/assert.js';
-import type { CommandBody } from '../model/command.js';
+import type { CommandBody, ConnectionFence } from '../model/command.js';
 import type { Outcome, RejectedOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision } from '../model/id-types.js';
@@ -79,6 +79,8 @@ export interface CallerInfo {
    * none.
    */
   readonly registeredAt: number;
+  /** Without a fence, a request to open a session registers nothing. */
+  readonly fence?: ConnectionFence | undefined;
 }
 
 /** Defines an operation that writes a command to the log. */

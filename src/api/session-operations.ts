@@ -14,7 +14,9 @@ import {
 } from '../model/limits.js';
 import type { SessionInfo } from '../model/session.js';
 import type { Outgoing } from '../rpc/message-types.js';
+import { toRegisterResponse } from './catalog-operations.js';
 import {
+  type CallerInfo,
   createMemberNameLookup,
   expectOutcome,
   type Operation,
@@ -23,6 +25,7 @@ import {
   type SuccessDelivery,
   writeOperation,
 } from './operation.js';
+import { type ParsedRegistration, parseRegisterRequest } from './registration.js';
 
 export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream'> = {
   List: readOperation(
@@ -66,10 +69,27 @@ const openSessionOperation: Operation<wire.OpenSessionRequest, wire.OpenSessionR
     const timeouts = { timeoutMs: requestedTimeoutMs, graceMs };
     const validationError = validateBody({ kind: 'openSession', secretHash, ...timeouts, label });
     if (validationError !== undefined) return validationError;
-    return { type: 'openSession', id, timeoutMs, secretHash, requestedTimeoutMs, graceMs, label };
+    const parsed = message.register && parseFirstRegistration(message.register, caller);
+    const registration = parsed && caller.fence && { fence: caller.fence, body: parsed.body };
+    const session = { secretHash, requestedTimeoutMs, graceMs, label, registration };
+    return { type: 'openSession', id, timeoutMs, ...session, responseContext: parsed };
   },
-  toResponse: toAttachedResponse,
+  toResponse: (delivery, parsed: ParsedRegistration) => {
+    const registered = delivery.type === 'outcome' ? delivery.registered : undefined;
+    const register = registered && toRegisterResponse(parsed, registered, delivery.revision);
+    return { ...toAttachedResponse(delivery), register };
+  },
 };
+
+/** Returns undefined for an invalid registration, which fails when it is sent as a write. */
+function parseFirstRegistration(
+  message: wire.RegisterRequest,
+  caller: CallerInfo,
+): ParsedRegistration | undefined {
+  const parsed = parseRegisterRequest(message, caller);
+  if (parsed instanceof RollcallError) return undefined;
+  return validateBody(parsed.body) === undefined ? parsed : undefined;
+}
 
 const attachSessionOperation: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
   toRequest: (message, { id, timeoutMs }) => {

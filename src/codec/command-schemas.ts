@@ -5,7 +5,13 @@
  */
 
 import { RULE_KINDS } from '../model/access.js';
-import type { CommandBody, CommandKind } from '../model/command.js';
+import type {
+  CommandBody,
+  CommandKind,
+  ConnectionFence,
+  FirstRegistration,
+  Register,
+} from '../model/command.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
 import { REJECTION_CODES } from '../model/errors.js';
 import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
@@ -17,7 +23,14 @@ import {
 } from '../model/namespace.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './command-field-codecs.js';
-import { CHECK_ID, CHECK_RESULT, CHECK_SPEC, EXTENSION_SPEC, HOST } from './instance-extension.js';
+import {
+  CHECK_ID,
+  CHECK_RESULT,
+  CHECK_SPEC,
+  EXTENSION_SPEC,
+  HOST,
+  trailing,
+} from './instance-extension.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { RULE, RULE_NAME } from './rbac-rule.js';
 import { structCodec } from './struct-codec.js';
@@ -45,6 +58,19 @@ const SERVICE = { ...NAME };
 const FULL_PATH = { ...PATH, validate: validateQualifiedPath };
 const FULL_SERVICE = { ...NAME, validate: validateQualifiedName };
 const REGISTRATION = { service: SERVICE, id: NAME, incarnation: COUNT };
+/** The registration in a command that opens a session. It is encoded like a command of its own. */
+const FIRST_REGISTRATION: field.Field<FirstRegistration | undefined> = {
+  ...trailing(
+    structCodec<FirstRegistration>({
+      fence: structCodec<ConnectionFence>({ revision: COUNT, time: COUNT }),
+      body: {
+        write: (writer, body) => writeFields(body, writer),
+        read: (reader) => readFields('register', reader) as Register,
+      },
+    }),
+  ),
+  validate: (registration) => registration && validateFields(registration.body),
+};
 
 /**
  * The field types that are scoped to a namespace, each with the function that prefixes it with the
@@ -79,6 +105,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     timeoutMs: field.TIMEOUT,
     graceMs: field.GRACE,
     label: field.text(SESSION_LABEL_BYTES_MAX),
+    registration: FIRST_REGISTRATION,
   },
   attachSession: { session: COUNT, secretHash: field.SECRET_HASH },
   closeSession: {},

@@ -128,6 +128,8 @@ function readCommand(bytes: Uint8Array): Command {
   if (getVersionAfter(body, bytes[0]!) !== bytes[0])
     reader.fail('version upgrade is not reflected in the entry header');
   if (body.kind === 'refuse') return { envelope, body, bodyHash: body.bodyHash };
+  if (body.kind === 'openSession' && body.registration !== undefined)
+    return { envelope, body, bodyHash: hashBody('register', encodeBody(body.registration.body)) };
   // A request without a sequence number is never deduplicated, so skip the hash, which takes
   // milliseconds per megabyte.
   const bodyHash = envelope.seq === 0 ? 0 : hashBody(envelope.kind, bytes, bodyStart);

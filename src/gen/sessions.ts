@@ -72,6 +72,13 @@ export interface OpenSessionRequest {
   readonly graceMs: number;
   /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
+  /**
+   * An ephemeral registration to apply in the same log entry, as the session's write with `seq` 1.
+   * It is applied only if the session is new, the request is small, the member accepted the
+   * connection at most 5 s ago, the instance ID has been unused since then, and the registration
+   * succeeds. The session is opened in any case. Send it only after the member's HTTP/2 preface.
+   */
+  readonly register: RegisterRequest | undefined;
 }
 
 export interface OpenSessionResponse {
@@ -88,6 +95,11 @@ export interface OpenSessionResponse {
    * requests with a higher number.
    */
   readonly lastSeq: number;
+  /**
+   * The result of the request's `register`. If it is absent, the client sends the registration as
+   * an ordinary write with `seq` 1, which is deduplicated if an earlier attempt has applied it.
+   */
+  readonly register: RegisterResponse | undefined;
 }
 
 export type CloseSessionRequest = Readonly<Record<never, never>>;

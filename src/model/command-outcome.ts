@@ -95,4 +95,6 @@ export type Outcome =
 export interface ApplyResult {
   readonly outcome: Outcome;
   readonly revision: Revision;
+  /** The outcome of the registration that was applied with the opening of a session. */
+  readonly registered?: RegisteredOutcome;
 }

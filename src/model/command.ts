@@ -457,7 +457,8 @@ export interface Command {
   readonly body: CommandBody;
   /**
    * FNV-1a hash of the encoded body. It distinguishes a retry from a different request with the
-   * same sequence number. 0 if the request has no sequence number.
+   * same sequence number. 0 if the request has no sequence number. For an `OpenSession` with a
+   * registration, it is the hash of that registration.
    */
   readonly bodyHash: number;
 }
@@ -479,6 +480,22 @@ export interface OpenSession {
   readonly graceMs: number;
   /** A human-readable description supplied by the client. */
   readonly label: string;
+  /** A registration to apply as the session's first write; see `applyFirstRegistration`. */
+  readonly registration?: FirstRegistration | undefined;
+}
+
+export interface FirstRegistration {
+  readonly fence: ConnectionFence;
+  readonly body: Register;
+}
+
+/**
+ * A member's applied revision and wall clock time when it accepted a connection. The client sends
+ * its requests after that, so the fence bounds their age, however long the member was paused.
+ */
+export interface ConnectionFence {
+  readonly revision: number;
+  readonly time: number;
 }
 
 /**

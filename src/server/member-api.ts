@@ -10,8 +10,8 @@ import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../
 import type { CallStatsQuery, MemberCallStats, ServiceReport } from '../model/call-stats.js';
 import type { ClusterEpoch } from '../model/cluster-epoch.js';
 import type { RecentEvents } from '../model/cluster-events.js';
-import type { CommandKind } from '../model/command.js';
-import type { Outcome } from '../model/command-outcome.js';
+import type { CommandKind, FirstRegistration } from '../model/command.js';
+import type { Outcome, RegisteredOutcome } from '../model/command-outcome.js';
 import type { ErrorCode, FailureOutcome } from '../model/errors.js';
 import type { EventBatch } from '../model/event.js';
 import type { CheckResult } from '../model/health-check.js';
@@ -40,6 +40,8 @@ export interface Service {
    * (`model/cluster-version.ts`). It never decreases.
    */
   readonly clusterVersion: number;
+  /** The last revision that this member has applied. */
+  readonly revision: number;
   status(): ServiceStatus;
   /** Returns how current this member is. Unlike `status`, it is cheap enough for every request. */
   leaderContact(): LeaderContact;
@@ -355,6 +357,10 @@ export interface OpenSessionRequest extends RequestBase {
   readonly graceMs: number;
   /** Human-readable description that the client gives itself. */
   readonly label: string;
+  /** A validated registration to apply as the session's first write, if that is possible. */
+  readonly registration?: FirstRegistration | undefined;
+  /** See `WriteRequest`. */
+  watchesInstance?: boolean;
 }
 
 /** Attaches the connection to an existing session. */
@@ -501,6 +507,8 @@ export type Delivery =
   | (Reply & {
       readonly type: 'outcome';
       readonly outcome: Outcome;
+      /** The outcome of an `OpenSessionRequest`'s registration, if it was applied. */
+      readonly registered?: RegisteredOutcome | undefined;
       /** True if the watch that `watchesInstance` asked for has started. */
       readonly isWatching?: boolean;
     })

@@ -178,6 +178,10 @@ export class Member implements Service, TransportHandler {
     return this.core.tree.version;
   }
 
+  get revision(): number {
+    return this.core.tree.revision;
+  }
+
   status(): ServiceStatus {
     const { core } = this;
     const { tree, parts } = core;

@@ -174,6 +174,9 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     get clusterVersion() {
       return service.clusterVersion;
     },
+    get revision() {
+      return service.revision;
+    },
     status: () => ({ ...service.status(), ...HIDDEN_COUNTS }),
     leaderContact: () => service.leaderContact(),
     members: () => service.members(),

@@ -116,6 +116,18 @@ export class DepartureTable {
     return matchingRecords.map((record) => record.departure());
   }
 
+  /**
+   * Returns false only if the instance has certainly not departed after a revision. A full history
+   * that starts after that revision may have dropped the record.
+   */
+  mayHaveDepartedSince(service: string, id: string, revision: number): boolean {
+    const list = this.#byService.get(service) ?? [];
+    const isLater = ({ details }: DepartureRecord): boolean => details.revision > revision;
+    if (list.length >= DEPARTURES_PER_SERVICE_MAX && isLater(list[0]!)) return true;
+    if (this.#size >= DEPARTURES_MAX && isLater(this.#findOldest())) return true;
+    return list.some((record) => isLater(record) && record.details.id === id);
+  }
+
   /** Yields the departures of all services after a revision, in departure order. */
   *since(revision: Revision): Iterable<RecordedDeparture> {
     for (const record of this.#order)
@@ -160,10 +172,14 @@ export class DepartureTable {
     this.#size--;
   }
 
+  #findOldest(): DepartureRecord {
+    while (this.#order[this.#head]!.isRemoved) this.#head++;
+    return this.#order[this.#head]!;
+  }
+
   /** Drops the oldest record overall, which is also the first in its service's list. */
   #dropOldest(): void {
-    while (this.#order[this.#head]!.isRemoved) this.#head++;
-    const record = this.#order[this.#head++]!;
+    const record = this.#findOldest();
     const { service } = record.details;
     const list = this.#byService.get(service)!;
     list.shift();

@@ -36,6 +36,11 @@ export const HOSTS_IN_MAINTENANCE_MAX = 10_000;
  */
 export const DEPARTURES_MAX = 20_000;
 /**
+ * How long after the accept of its connection a request to open a session may also register an
+ * instance. It allows for an election, and for a difference between the members' clocks.
+ */
+export const FIRST_REGISTRATION_AGE_MS_MAX = 5_000;
+/**
  * Maximum number of clients whose resolved grants are cached. The grants are recomputed after the
  * access rules change.
  */

@@ -13,6 +13,7 @@ import type {
   CommandBody,
   EntryContext,
   Envelope,
+  FirstRegistration,
   ManagedChange,
   Register,
   Transact,
@@ -21,6 +22,7 @@ import type {
 import type {
   ApplyResult as CommandResult,
   Outcome,
+  RegisteredOutcome,
   RejectedOutcome,
 } from '../model/command-outcome.js';
 import type { TreeEvent } from '../model/event.js';
@@ -37,6 +39,7 @@ import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
+import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
 import { endAllSessions } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
@@ -242,11 +245,17 @@ export class Tree extends TreeView {
     const rawOutcome =
       authorizeCommand(qualifiedBody, applyContext) ?? applyBody(qualifiedBody, applyContext);
     const outcome = toClientOutcome(rawOutcome, applyContext.root);
+    const registered =
+      body.kind === 'openSession' && body.registration !== undefined
+        ? applyFirstRegistration(body.registration, bodyHash, applyContext)
+        : undefined;
     if (body.kind !== 'updateSuspect') endObsoleteSuspects(applyContext);
     applyContext.recordDepartures();
     applyContext.recordValueHistory();
     storeOutcome(applyContext, bodyHash, outcome);
-    return { outcome, revision: applyContext.revision };
+    const { revision } = applyContext;
+    if (registered === undefined || outcome.type !== 'attached') return { outcome, revision };
+    return { outcome: { ...outcome, lastSeq: 1 }, revision, registered };
   }
 
   #finish(commandResult: CommandResult, applyContext: ApplyContext): ApplyResult {
@@ -292,6 +301,41 @@ function admitRequest(applyContext: ApplyContext, bodyHash: number): CommandResu
   session.lastRevision = applyContext.revision;
   applyContext.session = session;
   return envelope.seq === 0 ? undefined : admitSequenceNumber(applyContext, session, bodyHash);
+}
+
+/**
+ * Applies the registration in a command that has opened a session, as the write with sequence
+ * number 1. If it returns undefined, it has changed nothing, and the client sends the registration
+ * as an ordinary write, which also reports any rejection.
+ *
+ * No session fences this command: a delayed copy of it opens a new session if the first has ended.
+ * It must therefore neither replace an instance nor bring back one that has departed since the
+ * request was sent, nor list one long after its client has given up.
+ */
+function applyFirstRegistration(
+  { fence, body: request }: FirstRegistration,
+  bodyHash: number,
+  applyContext: ApplyContext,
+): RegisteredOutcome | undefined {
+  const { state, root, revision, sessionChange, missingGrant, envelope } = applyContext;
+  if (sessionChange?.type !== 'opened' || request.isStatic) return undefined;
+  if (envelope.session !== NO_SESSION) return undefined;
+  if (applyContext.time - fence.time > FIRST_REGISTRATION_AGE_MS_MAX) return undefined;
+  const body = qualifyBody(request, root) as Register;
+  if (state.nodes.get(instancePath(body.service, body.id)) !== undefined) return undefined;
+  if (state.departures.mayHaveDepartedSince(body.service, body.id, fence.revision))
+    return undefined;
+  const session = state.sessions.get(sessionChange.session)!;
+  applyContext.session = session;
+  const rawOutcome = authorizeCommand(body, applyContext) ?? applyBody(body, applyContext);
+  const outcome = toClientOutcome(rawOutcome, root);
+  if (outcome.type !== 'registered') {
+    applyContext.missingGrant = missingGrant;
+    return undefined;
+  }
+  state.tracker.touch(session);
+  session.store({ seq: 1, bodyHash, revision, outcome });
+  return outcome;
 }
 
 /**

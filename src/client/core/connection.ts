@@ -33,6 +33,7 @@ import {
   sessionEndedError,
   toLateWriteError,
   unreachableError,
+  wasNotApplied,
   withOutcome,
 } from './operation.js';
 import { Outbox } from './outbox.js';
@@ -141,6 +142,11 @@ export class Connection {
         sessionEndedError('the cluster did not respond within the session timeout'),
       );
     return this.endError !== undefined;
+  }
+
+  /** True while an unanswered request to open the session may have registered an instance. */
+  get hasFirstRegistration(): boolean {
+    return this.#outbox.hasFirstRegistration;
   }
 
   call<T>(plan: OperationPlan<T>, options: CallOptions = {}): Promise<T> {
@@ -304,12 +310,15 @@ export class Connection {
     // The session must be attached before any ordered request. A lazy session is opened only on the
     // first write, because reads do not need one.
     if (!sessionManager.isAttached && (!sessionManager.config.isLazy || outbox.nextIsWrite)) {
+      const canRegister = sessionManager.canOpenWithRegistration;
+      const registration = canRegister ? outbox.takeFirstRegistration() : undefined;
       const id = takeId();
       // Use the maximum timeout. If a busy member timed out the handshake, the retry would block
       // all queued calls again.
       const timeoutMs = REQUEST_TIMEOUT_MS_MAX;
       sessionManager.dropStoredIfForeign(this.seen.clusterEpoch);
-      messages.push({ id, seq: 0, timeoutMs, ...sessionManager.startHandshake(id, nowMs) });
+      const handshake = sessionManager.startHandshake(id, nowMs, registration);
+      messages.push({ id, seq: 0, timeoutMs, ...handshake });
       return messages;
     }
     const callMessages = outbox.takeFrame({ nowMs, canWrite });
@@ -352,22 +361,28 @@ export class Connection {
     }
   }
 
-  #onHandshakeAccepted(response: wire.OpenSessionResponse): void {
+  #onHandshakeAccepted(response: wire.OpenSessionResponse, envelope: wire.OperationResponse): void {
     const { sessionManager } = this;
     // A client with one endpoint learns the cluster epoch only from its first response.
     if (sessionManager.dropStoredIfForeign(this.seen.clusterEpoch)) return this.#restart(0);
+    if (sessionManager.dropReusedIfWritten(response.lastSeq)) return this.#restart(0);
     if (sessionManager.config.isResumable === true) {
       if (sessionManager.id === undefined) this.#outbox.resumeAfter(response.lastSeq);
       // Another process has written in the session, so this one's numbers are no longer valid.
       else if (!this.#outbox.hasAssigned(response.lastSeq)) return this.#loseSession(movedError());
     }
     sessionManager.onHandshakeAccepted(response, this.#time.nowMs());
+    // After a slow handshake the session may have expired, so the result is requested again.
+    const register = sessionManager.canWrite ? response.register : undefined;
+    this.seen.revision = Math.max(this.seen.revision, register?.revision ?? 0);
+    this.#outbox.onSessionOpened(response.lastSeq, register && { ...envelope, register });
     this.#scheduleFlush();
   }
 
   #onHandshakeResponse(response: wire.OperationResponse): void {
-    if (response.open !== undefined) return this.#onHandshakeAccepted(response.open);
+    if (response.open !== undefined) return this.#onHandshakeAccepted(response.open, response);
     const detail = response.error;
+    if (detail !== undefined && wasNotApplied(detail)) this.#outbox.onOpenRejected();
     // The stored session belongs to another namespace.
     if (detail?.code === 'WRONG_SECRET' && this.sessionManager.dropStored())
       return this.#restart(0);
@@ -428,6 +443,7 @@ export class Connection {
    * or its roles back at any moment. A session that is still refused after its timeout is lost.
    */
   #onAuthFailure(error: RollcallError): void {
+    if (!this.#stream.hasReceivedFrame) this.#outbox.onOpenRejected();
     this.#outbox.giveUpAll((outcome) => withOutcome(error, outcome));
     this.watches.rejectUnestablished(error);
     const { config, id, mayHaveExpired } = this.sessionManager;

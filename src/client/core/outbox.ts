@@ -73,6 +73,8 @@ export class Outbox {
    */
   #limiter = new ConcurrencyLimiter();
   readonly #deadlines = new DeadlineQueue<Operation>();
+  /** The registration that was sent with a request to open the session, until that is open. */
+  #firstRegistration: Operation | undefined;
 
   /** Number of operations sent on the current stream that have no response yet. */
   get inFlightCount(): number {
@@ -120,6 +122,48 @@ export class Outbox {
   resumeAfter(lastSeq: number): void {
     this.#nextSeq = lastSeq + 1;
     this.ackedSeq = lastSeq + 1;
+  }
+
+  /** True if a request to open the session may have registered an instance. */
+  get hasFirstRegistration(): boolean {
+    return this.#firstRegistration !== undefined;
+  }
+
+  /**
+   * Returns the oldest operation if it is a registration, for the request that opens the session.
+   * It gets sequence number 1 and stays queued, because the cluster may decline to apply it.
+   */
+  takeFirstRegistration(): OperationMessage | undefined {
+    const operation = this.#operations[this.#head];
+    if (operation?.message.register === undefined || !operation.isAwaited) return undefined;
+    this.#assignSeq(operation, true);
+    operation.wasSent = true;
+    this.#firstRegistration = operation;
+    return operation.message;
+  }
+
+  /** Settles the first registration with `response`. Without one, it is sent like any write. */
+  onSessionOpened(lastSeq: number, response: wire.OperationResponse | undefined): void {
+    const operation = this.#firstRegistration;
+    if (operation === undefined) return;
+    this.#firstRegistration = undefined;
+    if (response !== undefined) this.settle(operation, response);
+    else if (lastSeq === 0) this.#withdrawFirstRegistration(operation);
+  }
+
+  /** Records that the latest request to open the session was certainly not applied. */
+  onOpenRejected(): void {
+    if (this.#firstRegistration?.wasLost === false)
+      this.#withdrawFirstRegistration(this.#firstRegistration);
+  }
+
+  /** Takes back the sequence number, so that the registration is not sent if it is abandoned. */
+  #withdrawFirstRegistration(operation: Operation): void {
+    this.#firstRegistration = undefined;
+    this.#nextSeq = 1;
+    operation.message.seq = 0;
+    operation.wasSent = operation.wasLost;
+    if (!operation.isAwaited) this.finish(operation);
   }
 
   /** Queues an operation and returns its deadline. */
@@ -208,6 +252,7 @@ export class Outbox {
 
   /** Schedules all unresolved operations to be resent on a new stream. */
   rewind(): void {
+    if (this.#firstRegistration !== undefined) this.#firstRegistration.wasLost = true;
     for (let i = this.#head; i < this.#cursor; i++) this.#markUnsent(this.#operations[i]!);
     this.#inFlight.clear();
     this.#limiter = new ConcurrencyLimiter();
@@ -288,12 +333,13 @@ export class Outbox {
   }
 
   /**
-   * Fails an operation. If an earlier attempt of a sessionless write was lost, the outcome is
-   * `unknown`, because that attempt may have been applied.
+   * Fails an operation. If an earlier attempt of a sessionless write or of the first registration
+   * was lost, the outcome is `unknown`, because that attempt may have been applied.
    */
   fail(operation: Operation, error: RollcallError): void {
     this.#deadlines.remove(operation);
-    const isUnknown = operation.isSessionlessWrite && operation.wasLost;
+    const isUnknown =
+      operation.wasLost && (operation.isSessionlessWrite || operation === this.#firstRegistration);
     operation.fail(isUnknown ? withOutcome(error, 'unknown') : error);
     this.finish(operation);
   }

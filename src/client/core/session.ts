@@ -323,6 +323,26 @@ export class SessionManager {
     return true;
   }
 
+  /**
+   * True if the next handshake may carry a registration. A resumable session must be stored before
+   * it owns an instance, and a reused secret may already have another first write.
+   */
+  get canOpenWithRegistration(): boolean {
+    const { isForRegistrations, isResumable, previousAttempt } = this.config;
+    return this.id === undefined && isForRegistrations === true && !isResumable && !previousAttempt;
+  }
+
+  /**
+   * Drops a reused secret if its session owns the abandoned registration of an earlier attempt, so
+   * that the instance expires with it. Returns true if the next handshake opens a new session.
+   */
+  dropReusedIfWritten(lastSeq: number): boolean {
+    if (this.id !== undefined || this.config.previousAttempt === undefined || lastSeq === 0)
+      return false;
+    this.#reset();
+    return true;
+  }
+
   get unconfirmed(): UnconfirmedSession | undefined {
     const isUnconfirmed = this.id === undefined && this.#unansweredHandshakes > 0;
     return isUnconfirmed
@@ -366,7 +386,7 @@ export class SessionManager {
    * Starts a handshake with request ID `id` and returns its body. The request opens the session
    * (idempotently, by its secret) or attaches to the existing one.
    */
-  startHandshake(id: number, nowMs: number): OperationBody {
+  startHandshake(id: number, nowMs: number, registration?: OperationBody): OperationBody {
     this.#attachState = 'greeting';
     this.#handshakeId = id;
     this.#handshakeSentAtMs = nowMs;
@@ -374,7 +394,8 @@ export class SessionManager {
     const secret = this.#secret;
     if (this.id !== undefined) return { attach: { session: this.id, secret } };
     const { timeoutMs, graceMs } = this.config;
-    return { open: { secret, timeoutMs, graceMs, label: this.#label } };
+    const { register, watchInstance } = registration ?? {};
+    return { open: { secret, timeoutMs, graceMs, label: this.#label, register }, watchInstance };
   }
 
   onHandshakeAccepted({ session, timeoutMs, graceMs }: OpenSessionResponse, nowMs: number): void {

@@ -221,10 +221,17 @@ async function rollBackEphemeral(
   connection: Connection,
   { service, id }: InstanceSpec,
 ): Promise<void> {
-  const owner = connection.sessionManager.id;
-  if (owner === undefined) return;
   const path = instancePath(service, id);
-  const plan = new TransactionBuilder().check(path, { owner }).delete(path).toPlan();
+  // The session may still be opening. Its ID is known by the time that this write is sent.
+  const guard = {
+    path,
+    get owner() {
+      return connection.sessionManager.id;
+    },
+  };
+  const deletion = new TransactionBuilder().delete(path).toPlan();
+  const transact = { ...deletion.message.transact, guards: [guard] };
+  const plan = { ...deletion, message: { ...deletion.message, transact } };
   // Use the maximum timeout. Other registrations may keep the session alive through an outage, and
   // the register request may still be applied when it reconnects.
   await connection.call(plan, { timeoutMs: TIMER_MS_MAX });

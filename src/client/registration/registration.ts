@@ -656,11 +656,20 @@ export class ServiceRegistration implements api.Registration {
     this.#endSignal.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
     const rollback = this.#claim.rollBack(this.#connection);
     // Wait for the rollback of a static instance, which would otherwise stay forever. An ephemeral
-    // one is removed with its session.
+    // one is removed with its session, but that cannot be closed while it is still opening.
     if (this.#claim.options.static) await rollback;
+    else if (this.#connection.hasFirstRegistration)
+      await waitForRollback(this.#deps.time, rollback);
     this.#deps.onEnded(this);
     await this.#deps.releaseConnection(this.#connection);
   }
+}
+
+function waitForRollback(time: Time, rollback: Promise<void>): Promise<void> {
+  return new Promise((resolve) => {
+    const cancelTimer = time.after(DEREGISTER_TIMEOUT_MS, resolve);
+    void rollback.then(cancelTimer).then(() => resolve());
+  });
 }
 
 function withCheck(instance: Instance, check: HealthCheck): Instance {

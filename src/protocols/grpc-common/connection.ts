@@ -12,6 +12,7 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
+import type { ConnectionFence } from '../../model/command.js';
 import {
   READ_BYTES_MIN,
   UNAUTHORIZED_CALLS_GUARANTEED,
@@ -83,6 +84,8 @@ export interface Caller {
    * client has too many connections.
    */
   readonly keep: (identities: readonly string[]) => boolean;
+  /** Absent on a server without sessions. */
+  readonly fence?: ConnectionFence;
 }
 
 interface Client extends Caller {
@@ -94,6 +97,7 @@ export class Connection implements CallConnection {
   readonly peer: string;
   readonly authenticatedIdentities: readonly string[];
   readonly isLocal: boolean;
+  readonly fence: ConnectionFence | undefined;
   readonly options: ConnectionOptions;
   readonly #shared: SharedServerState;
   readonly #session: ServerHttp2Session;
@@ -124,7 +128,7 @@ export class Connection implements CallConnection {
   readonly #retainConnection: Caller['keep'];
 
   constructor(
-    { session, socket, authenticatedIdentities, keep }: Client,
+    { session, socket, authenticatedIdentities, keep, fence }: Client,
     serverState: SharedServerState,
     options: ConnectionOptions,
   ) {
@@ -134,6 +138,7 @@ export class Connection implements CallConnection {
     this.authenticatedIdentities = authenticatedIdentities;
     this.#quotaKey = quotaKey([`ip:${remoteAddress}`]);
     this.#retainConnection = keep;
+    this.fence = fence;
     this.options = options;
     const sendBudget = getSendBudget(this, options.sendBufferBudget);
     this.#shared = serverState;

@@ -13,6 +13,7 @@ import {
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { Cancel, Time } from '../../lib/environment.js';
+import type { ConnectionFence } from '../../model/command.js';
 import type { Method } from '../../rpc/message-types.js';
 import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
 import { getSendBudget, type SendBudget } from './send-budget.js';
@@ -40,6 +41,7 @@ export interface CallConnection {
   readonly authenticatedIdentities: readonly string[];
   /** Whether the client runs on the same machine as this member. */
   readonly isLocal: boolean;
+  readonly fence: ConnectionFence | undefined;
   /** Whether the server aborted the connection, rather than the client closing it. */
   readonly isAbortedLocally: boolean;
   /** Whether the connection is closed, by either side. */

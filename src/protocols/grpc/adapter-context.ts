@@ -8,6 +8,7 @@ import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { StreamRegistrations } from '../../api/stream-registration.js';
 import { TtlRegistrations } from '../../api/ttl-registration.js';
+import type { ConnectionFence } from '../../model/command.js';
 import type { RollcallError } from '../../model/errors.js';
 import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
 import type { Service } from '../../server/member-api.js';
@@ -92,4 +93,9 @@ export function createContext(
       deps,
     }),
   };
+}
+
+/** Returns the fence for a new connection. Call it before the client can see the accept. */
+export function createFence({ service, deps }: GrpcContext): ConnectionFence {
+  return { revision: service.revision, time: Math.floor(deps.wallMs()) };
 }

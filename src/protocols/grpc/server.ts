@@ -20,7 +20,7 @@ import { ConnectionRejector } from '../grpc-common/connection-rejector.js';
 import { shuttingDownError, toCallStatus } from '../grpc-common/error-status.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import { withSafeDecoders } from '../grpc-common/recovery-interceptor.js';
-import { createContext, type GrpcContext } from './adapter-context.js';
+import { createContext, createFence, type GrpcContext } from './adapter-context.js';
 import { handleReflection, reflectionServices } from './reflection.js';
 import { createServiceBindings } from './service-bindings.js';
 
@@ -67,7 +67,7 @@ export async function startGrpcServer(
   });
   addServices(server, grpcContext);
   const health = addHealth(server, service, time);
-  const listener = await startListening(server, context).catch((error: unknown) => {
+  const listener = await startListening(server, context, grpcContext).catch((error: unknown) => {
     health.stop();
     throw error;
   });
@@ -93,13 +93,18 @@ function addServices(server: WireServer, context: GrpcContext): void {
 }
 
 /** Starts the client listener. Rejects with the system error if it cannot listen. */
-function startListening(server: WireServer, context: ProtocolContext): Promise<BoundListener> {
+function startListening(
+  server: WireServer,
+  context: ProtocolContext,
+  grpcContext: GrpcContext,
+): Promise<BoundListener> {
   const rejector = new ConnectionRejector();
   return listenForClients(context, {
     name: 'client',
     protocols: ['h2'],
     onConnection: ({ socket, authenticatedIdentities, error, keep }) => {
-      if (error === undefined) server.accept(socket, { authenticatedIdentities, keep });
+      if (error === undefined)
+        server.accept(socket, { authenticatedIdentities, keep, fence: createFence(grpcContext) });
       else rejector.reject(socket, error);
     },
   });

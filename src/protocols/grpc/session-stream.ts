@@ -81,6 +81,7 @@ export class SessionStream extends AttachedCall {
       // Use no default registration time. The client must supply it, so that a retried request
       // encodes to the same bytes.
       registeredAt: 0,
+      fence: call.connection.fence,
     };
     call.on('data', (frame: wire.StreamRequest | MalformedRequest) => this.#onFrame(frame));
     call.on('end', () => this.#onEnd(call.endedBy));
@@ -170,7 +171,8 @@ export class SessionStream extends AttachedCall {
     const header = { id, seq, timeoutMs, proposalTimeoutMs };
     const request = operation.toRequest(message[name!] as never, header, this.#caller, message);
     if (!(request instanceof RollcallError)) {
-      if (message.watchInstance && request.type === 'write') request.watchesInstance = true;
+      if (message.watchInstance && (request.type === 'write' || request.type === 'openSession'))
+        request.watchesInstance = true;
       const { responseContext: responseState } = request;
       this.#pending.set(id, {
         operation,

@@ -26,7 +26,7 @@ import {
 import { qualifyPath, toNamespaceName } from '../../model/namespace.js';
 import { ROOT, validatePath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
-import { HANDSHAKE_RETRY_AFTER_MS, POINT_READS_MAX } from '../limits.js';
+import { AUTHZ_PRECHECK_BYTES_MIN, HANDSHAKE_RETRY_AFTER_MS, POINT_READS_MAX } from '../limits.js';
 import type {
   AttachSessionRequest,
   CheckHeartbeatRequest,
@@ -76,7 +76,7 @@ export interface RequestAdmissionDeps {
   readonly authzPrecheck: AuthzPrecheck;
 }
 
-type TimedRequest = Pick<ReadRequest, 'id' | 'timeoutMs'>;
+type TimedRequest = Pick<WriteRequest, 'id' | 'timeoutMs' | 'watchesInstance'>;
 
 /**
  * Requests time out this much before the client's deadline, because deadlines are checked only once
@@ -231,7 +231,14 @@ export class RequestAdmission {
     if (limitError !== undefined) return connection.reject(request.id, limitError);
     const timeoutMs = request.requestedTimeoutMs;
     const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
-    this.#submitCommand(connection, request, body);
+    const { registration } = request;
+    // A large write needs the authorization precheck. Without a leader, the client may well give
+    // up before the registration is applied.
+    const canRegister =
+      registration !== undefined &&
+      !connection.isStale &&
+      encodeBody(registration.body).length < AUTHZ_PRECHECK_BYTES_MIN;
+    this.#submitCommand(connection, request, canRegister ? { ...body, registration } : body);
   }
 
   #attachSession(connection: ClientConnection, request: AttachSessionRequest): void {
@@ -269,6 +276,7 @@ export class RequestAdmission {
     if (rejection !== undefined) return connection.reject(request.id, rejection);
     const slot = this.#admit(connection, request);
     if (slot === undefined) return;
+    slot.watchesInstance = request.watchesInstance === true;
     const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
     const sender = { ...noSession, kind: body.kind, ...toSenderIdentity(connection.binding) };
     handshakes.add(kind, slot, () => changes.add(sender, encodeBody(body), slot));

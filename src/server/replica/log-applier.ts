@@ -216,17 +216,18 @@ export class Applier {
     if (applied === undefined || !this.#isFromThisMember(envelope)) return;
     if (denial !== undefined) this.#deps.authorizer.recordDenial(envelope.identities, denial);
     const slot = this.#deps.changes.markApplied(envelope.origin.number);
-    const { outcome, revision } = applied;
-    const { connection } = slot;
+    const { outcome, revision, registered } = applied;
+    const { connection, id } = slot;
     if (envelope.kind === 'cancel') failCancelledWrite(slot, envelope, outcome);
     if (outcome.type === 'attached') this.#deps.sessions.attached(connection, outcome);
+    const writeOutcome = registered ?? outcome;
     // A retry gets a stored result, and the instance may have changed since its revision.
     const isWatching =
       slot.watchesInstance &&
-      outcome.type === 'registered' &&
+      writeOutcome.type === 'registered' &&
       revision === this.#deps.state.tree.revision &&
-      this.#deps.intake.watchInstance(slot, outcome.path);
-    connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision, isWatching });
+      this.#deps.intake.watchInstance(slot, writeOutcome.path);
+    connection.complete(slot, { type: 'outcome', id, outcome, revision, registered, isWatching });
     if (isWatching) connection.release(slot);
   }
 

@@ -1,7 +1,8 @@
 /** Tests the bidirectional gRPC session stream against a real member. */
 import { Client, credentials, status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { codec, services } from '../../../src/rpc/service-definitions.js';
+import { FIRST_REGISTRATION_AGE_MS_MAX } from '../../../src/state/limits.js';
 import { eventually, Harness, type SessionStream } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
@@ -278,4 +279,21 @@ describe('a session stream', () => {
     }
     stream.end();
   });
+});
+
+it('an open that is read long after its connection was accepted registers nothing', async () => {
+  const own = await Harness.start();
+  onTestFinished(() => own.stop());
+  const hasQuorum = () => own.member.service.status().hasQuorum;
+  await eventually(hasQuorum);
+  const open = async (id: string) => {
+    const stream = own.stream();
+    const register = { service: 'web', id, address: '10.0.0.1', port: 80 };
+    stream.send({ operations: [{ id: 1, open: { secret: newSecret(), register } }] });
+    return (await stream.response(1)).open!.lastSeq;
+  };
+  expect(await open('early')).toBe(1);
+  await own.time.advance(FIRST_REGISTRATION_AGE_MS_MAX + 1);
+  await eventually(hasQuorum);
+  expect(await open('late')).toBe(0);
 });

@@ -364,7 +364,14 @@ class FakeStream implements ChannelStream {
       results: new Map(),
     };
     sessions.set(secret, session);
-    return this.#bind(id, session);
+    const { register } = request;
+    const { cluster } = this.#member;
+    const isInUse = cluster.catalog.has(`/services/${register?.service}/${register?.id}`);
+    if (register === undefined || existingSession !== undefined || isInUse)
+      return this.#bind(id, session);
+    const outcome = applyToCatalog(cluster, session.id, { id, seq: 1, register });
+    if (outcome.register !== undefined) session.results.set(1, outcome);
+    return this.#bind(id, session, outcome.register);
   }
 
   #handleAttach(id: number, attach: wire.AttachRequest): Item {
@@ -377,7 +384,7 @@ class FakeStream implements ChannelStream {
     return this.#bind(id, session);
   }
 
-  #bind(id: number, session: StoredSession): Item {
+  #bind(id: number, session: StoredSession, register?: wire.RegisterResponse): Item {
     this.#session = session;
     this.#epoch = ++session.epoch;
     const open = {
@@ -385,7 +392,8 @@ class FakeStream implements ChannelStream {
       timeoutMs: 10_000,
       graceMs: session.graceMs,
       epoch: this.#epoch,
-      lastSeq: 0,
+      lastSeq: session.results.size,
+      register,
     };
     return { response: { id, open } };
   }

@@ -43,6 +43,7 @@ export function createFakeMemberContext(
     isUnrouted: () => true,
     readers: { recordPoll: () => {}, waitMs: () => 250 },
     clusterVersion: 1,
+    revision: 0,
     access: ALLOW_ALL_AUTHORIZER,
     status: () => ({ self: { name: 'r1' }, ...status }) as ServiceStatus,
     leaderContact: () => ({ hasQuorum: status.hasQuorum === true, leader: undefined, ageMs: 0 }),

@@ -11,7 +11,7 @@ import { SessionPool } from '../../../src/client/registration/registration-manag
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
-import { A, captureError, setUp } from '../../support/client/connection-setup.js';
+import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
 import { spec } from '../../support/instance.js';
 import { MAX_RANDOM } from './health/fixtures.js';
@@ -72,6 +72,98 @@ async function setUpRegistered() {
   await Promise.all([registration.start({}), fixture.time.advance(10)]);
   return { ...fixture, registration };
 }
+
+describe('a registration that is sent with the request to open its session', () => {
+  /** Sets up a pool whose member has stopped responding on an established connection. */
+  async function setUpHung(endpoints = [A]) {
+    const fixture = setUpPool(endpoints);
+    await Promise.all([fixture.tree.get('/'), fixture.time.advance(10)]);
+    const member = fixture.cluster.member(A);
+    member.isHung = true;
+    /** Makes the member apply the requests that it has received, without responding. */
+    const applyRequests = () => {
+      for (const resume of member.resumeCallbacks.splice(0)) resume();
+      expect(fixture.cluster.catalog.has(PATH)).toBe(true);
+    };
+    return { ...fixture, member, applyRequests };
+  }
+
+  test.each([false, true])(
+    'is retried on another member after a lost response (session expired: %s)',
+    async (hasExpired) => {
+      const { cluster, time, register, member, applyRequests } = await setUpHung([A, B]);
+      const call = register().start({});
+      await time.advance(10);
+      applyRequests();
+      const firstRevision = cluster.revision;
+      if (hasExpired) cluster.expireSessions();
+      member.crash();
+      await time.advance(500);
+      const { incarnation } = (await call).instance;
+      expect(cluster.catalog.get(PATH)?.incarnation).toBe(incarnation);
+      expect(incarnation > firstRevision).toBe(hasExpired);
+    },
+  );
+
+  test('is removed after a timeout, although another registration keeps the session', async () => {
+    const { cluster, time, register, member, applyRequests } = await setUpHung();
+    const call = captureError(register().start({ timeoutMs: 100 }));
+    void register({ id: 'other' }).start({});
+    await time.advance(150);
+    expect((await call).outcome).toBe('unknown');
+    applyRequests();
+    member.isHung = false;
+    await time.advance(100);
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
+  });
+
+  test('is not sent again after its call has failed', async () => {
+    const { cluster, time, register, member } = await setUpHung([A, B]);
+    const call = captureError(register().start({ timeoutMs: 100 }));
+    void register({ id: 'other' }).start({});
+    await Promise.all([call, time.advance(150)]);
+    member.crash();
+    await time.advance(500);
+    const operations = cluster.member(B).frames.flatMap((frame) => frame.operations ?? []);
+    const ids = operations.flatMap((each) => (each.open ?? each).register?.id ?? []);
+    expect(new Set(ids)).toEqual(new Set(['other']));
+  });
+
+  test('closes its session if it is aborted before the response', async () => {
+    const { cluster, time, register, member } = await setUpHung();
+    const controller = new AbortController();
+    const call = captureError(register().start({ signal: controller.signal }));
+    await time.advance(10);
+    controller.abort();
+    await Promise.all([call, time.advance(10)]);
+    member.isHung = false;
+    await time.advance(100);
+    expect(member.frames.at(-1)?.operations).toMatchObject([{ close: {} }]);
+    expect(cluster.catalog.size).toBe(0);
+  });
+
+  test('is not kept alive by a later registration that reuses the secret', async () => {
+    const { cluster, time, register, member, applyRequests } = await setUpHung();
+    const call = captureError(register().start({ timeoutMs: 100 }));
+    await time.advance(10);
+    applyRequests();
+    await Promise.all([call, time.advance(2_000)]);
+    member.isHung = false;
+    await Promise.all([register({ id: 'other' }).start({}), time.advance(3_000)]);
+    expect(new Set([...cluster.catalog.values()].map(({ owner }) => owner)).size).toBe(2);
+  });
+
+  test.each([{ isDown: true }, { sessionErrorCode: 'OVERLOADED' }])(
+    'fails as not applied if the member has %o',
+    async (fault) => {
+      const { cluster, time, register } = setUpPool();
+      Object.assign(cluster.member(A), fault);
+      const call = captureError(register().start({ timeoutMs: 100 }));
+      await time.advance(150);
+      expect((await call).outcome).toBe('not-applied');
+    },
+  );
+});
 
 describe('an abandoned registration', () => {
   test('a registration that is applied after its deadline is removed from the catalog', async () => {

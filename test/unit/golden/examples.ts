@@ -38,7 +38,14 @@ import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { encodeStoredMeta } from '../../../src/storage/state-database.js';
 import { openWal } from '../../../src/storage/wal.js';
-import { create, encodeEntry, remove, set } from '../../support/state/driver.js';
+import {
+  create,
+  encodeEntry,
+  openBody,
+  register,
+  remove,
+  set,
+} from '../../support/state/driver.js';
 import { createRandom, makeBatchFromEntries } from '../../support/storage/wal-support.js';
 
 const MEMBER = asMemberId('1111111122222222');
@@ -388,6 +395,13 @@ const GUARDS = [{ path: '/a', exists: true, version: 7 }] as const;
  */
 export const BODIES: Readonly<Record<string, CommandBody>> = {
   'a transaction': { kind: 'transact', guards: GUARDS, operations: TRANSACTION_OPERATIONS },
+  'an open with a registration': {
+    ...openBody({ secret: 1 }),
+    registration: {
+      fence: { revision: 7, time: 9 },
+      body: register('web', 'a', { data: Uint8Array.of(123, 125) }),
+    },
+  },
   'null as data': {
     kind: 'transact',
     guards: [],

@@ -39,6 +39,9 @@ export interface ModelResult {
   commit(): void;
 }
 
+/** An outcome, with the context that holds its changes if that is not the given one. */
+type Evaluation = Outcome | { readonly outcome: Outcome; readonly context: ModelApplyContext };
+
 const NO_EFFECT = { events: [], isDecided: false, commit: () => {} } as const;
 /**
  * Commands that can fail with TOO_LARGE because of a size or count that the model does not track.
@@ -117,7 +120,7 @@ export class Model {
     body: CommandBody,
     context: ModelApplyContext,
     observedOutcome: Outcome | undefined,
-  ): Outcome | { readonly outcome: Outcome; readonly context: ModelApplyContext } {
+  ): Evaluation {
     switch (body.kind) {
       case 'create':
       case 'set':
@@ -166,7 +169,7 @@ export class Model {
     body: CatalogOrSessionBody,
     context: ModelApplyContext,
     observedOutcome: Outcome | undefined,
-  ): Outcome {
+  ): Evaluation {
     switch (body.kind) {
       case 'register':
         return catalog.register(body, context, observedOutcome);
@@ -189,7 +192,7 @@ export class Model {
     body: SessionBody,
     context: ModelApplyContext,
     observedOutcome: Outcome | undefined,
-  ): Outcome {
+  ): Evaluation {
     if (body.kind === 'closeSession') {
       if (context.at.session === 0) return rejection('NO_SESSION');
       sessions.end(context.at.session, 'close', context);
@@ -199,7 +202,7 @@ export class Model {
     if (knownSessions === undefined) return observedOutcome ?? { type: 'done' };
     switch (body.kind) {
       case 'openSession':
-        return sessions.open(body, context, knownSessions);
+        return openSession(body, context, observedOutcome);
       case 'attachSession':
         return sessions.attach(body, context, knownSessions);
       case 'detachSession':
@@ -353,6 +356,30 @@ export function commandKey(body: CommandBody): string {
   const key = `${body.kind}:${Buffer.from(encodeBody(body)).toString('latin1')}`;
   commandKeys.set(body, key);
   return key;
+}
+
+/**
+ * Opens a session with its first registration. The cluster may decline that, but may apply it only
+ * in a new session and for an instance ID that is not in use.
+ */
+function openSession(
+  body: CommandBody & { readonly kind: 'openSession' },
+  context: ModelApplyContext,
+  observedOutcome: Outcome | undefined,
+): Evaluation {
+  const { state, at } = context;
+  const opened = sessions.open(body, context, state.sessions!);
+  const registration = body.registration?.body;
+  const newSession = state.sessions!.get(at.revision);
+  if (registration === undefined || newSession === undefined || opened.type !== 'attached')
+    return opened;
+  if (observedOutcome?.type !== 'attached' || observedOutcome.lastSeq === 0) return opened;
+  const sessionContext = new ModelApplyContext(state, { ...at, session: opened.session });
+  const outcome = catalog.register(registration, sessionContext, undefined);
+  if (outcome.type !== 'registered' || outcome.tookOver) return opened;
+  newSession.lastSeq = 1;
+  newSession.results.set(1, { outcome, body: commandKey(registration) });
+  return { outcome: { ...opened, lastSeq: 1 }, context: sessionContext };
 }
 
 function createRootNode(): TreeNode {

@@ -2,7 +2,11 @@
  * The simulated gRPC listener for one boot of a member. It runs the production handlers over
  * in-memory connections, in virtual time.
  */
-import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
+import {
+  createContext,
+  createFence,
+  type GrpcContext,
+} from '../../../../src/protocols/grpc/adapter-context.js';
 import { createServiceBindings } from '../../../../src/protocols/grpc/service-bindings.js';
 import { shuttingDownError } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
@@ -52,7 +56,7 @@ export class SimGrpcListener extends MemberListener<MemberEnd> {
   }
 
   protected open(link: Link<MemberEnd>): MemberEnd {
-    return new MemberEnd(this, link, this.#keepAlive(link));
+    return new MemberEnd(this, link, this.#keepAlive(link), createFence(this.#context));
   }
 
   /** Starts keepalive pings on a connection, and returns a function that stops them. */

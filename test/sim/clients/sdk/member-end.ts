@@ -4,6 +4,7 @@
  * call to them as production does.
  */
 import type { Metadata } from '@grpc/grpc-js';
+import type { ConnectionFence } from '../../../../src/model/command.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import { getSendBudget } from '../../../../src/protocols/grpc-common/send-budget.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
@@ -29,12 +30,19 @@ export interface CallInit {
 }
 
 export class MemberEnd implements MemberSide {
+  readonly fence: ConnectionFence;
   readonly #listener: SimGrpcListener;
   readonly #link: Link<MemberEnd>;
   readonly #stopPings: () => void;
   readonly #calls = new Map<number, ServerCall>();
 
-  constructor(listener: SimGrpcListener, link: Link<MemberEnd>, stopPings: () => void) {
+  constructor(
+    listener: SimGrpcListener,
+    link: Link<MemberEnd>,
+    stopPings: () => void,
+    fence: ConnectionFence,
+  ) {
+    this.fence = fence;
     this.#listener = listener;
     this.#link = link;
     this.#stopPings = stopPings;
