@@ -4,7 +4,9 @@
  * connected client does (I22).
  *
  * Only time with a leader counts. If the election timeout is shorter than the pauses, there may be
- * no leader for seconds, which is not the client's fault.
+ * no leader for seconds, which is not the client's fault. Nor does time count in which writes wait
+ * for a member's forwarding window: the tiny windows of some seeds saturate one member, and a new
+ * client may choose another.
  */
 import { isRollcallError } from '../../src/client/index.js';
 import { Machine } from './clients/sdk/machine.js';
@@ -94,7 +96,10 @@ export class OverloadScenario {
     const hasLeader = this.#cluster.members.some(
       ({ member }) => member?.core.raft.isReady === true,
     );
-    if (hasLeader) this.#leaderTimeMs += POLL_MS;
+    const isSaturated = this.#cluster.members.some(
+      ({ member }) => member?.core.parts.changes.hasUnsent,
+    );
+    if (hasLeader && !isSaturated) this.#leaderTimeMs += POLL_MS;
   }
 
   /**
