@@ -95,11 +95,6 @@ interface TtlConfig {
 
 type RegisteredInstance = Pick<TtlRegistrationResult, 'instance' | 'revision'>;
 
-interface InFlightRequest {
-  readonly fingerprint: string;
-  readonly result: Promise<RegisteredInstance>;
-}
-
 /**
  * Number of renewals that a client should send per TTL period, so that two consecutive ones may
  * fail without the registration expiring.
@@ -128,8 +123,6 @@ interface TtlContext extends CallContext {
 
 export class TtlRegistrations {
   readonly #context: TtlContext;
-  /** The latest in-flight registration request on this member, by session name. */
-  readonly #inFlight = new Map<string, InFlightRequest>();
   readonly #queue: RequestQueue;
 
   constructor(context: TtlContext) {
@@ -144,8 +137,11 @@ export class TtlRegistrations {
     { extension, merge = (requested) => requested }: TtlOptions = {},
   ): Promise<TtlRegistrationResult> {
     const config = { ...this.#parseConfig(message, caller, extension), merge };
-    const result = await this.#singleFlight(config, () =>
-      this.#enqueue(config.spec, caller, (queued) => this.#registerOrRenew(config, queued)),
+    const result = await this.#enqueue(
+      config.spec,
+      caller,
+      (queued) => this.#registerOrRenew(config, queued),
+      toFingerprint(config, caller),
     );
     const isDraining = config.spec.state === 'DRAINING';
     const { readers } = this.#context.service;
@@ -238,39 +234,21 @@ export class TtlRegistrations {
     { service, id }: RegistrationTarget,
     caller: TtlCaller,
     attempt: (caller: TtlCaller) => Promise<Result>,
+    fingerprint?: string,
   ): Promise<Result> {
     const { identities, namespace = '' } = caller.principal;
     const key = JSON.stringify([findAuthenticatedIdentity(identities), namespace, service, id]);
-    return this.#queue.run(key, caller.timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, (timeoutMs) =>
-      retryOnSessionConflict(() => attempt({ ...caller, timeoutMs })),
+    return this.#queue.run(
+      key,
+      caller.timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT,
+      (timeoutMs) => retryOnSessionConflict(() => attempt({ ...caller, timeoutMs })),
+      fingerprint,
     );
   }
 
   #toOwner(principal: Principal, { service, id, address, port }: InstanceSpec): TtlOwner {
     const namespace = principal.namespace || this.#context.namespace || '';
     return { identities: principal.identities, namespace, service, id, address, port };
-  }
-
-  /**
-   * Deduplicates concurrent requests for one session (single flight): a request that is identical to
-   * the latest one shares its result. A different one is run, and waits its turn in the queue.
-   */
-  async #singleFlight(
-    config: TtlConfig,
-    run: () => Promise<RegisteredInstance>,
-  ): Promise<RegisteredInstance> {
-    const sessionName = Buffer.from(config.secretHash).toString('base64');
-    const { registeredAt: _, ...spec } = config.spec;
-    const fingerprint = JSON.stringify([spec, config.takeover, config.ttlMs]);
-    const latest = this.#inFlight.get(sessionName);
-    if (latest?.fingerprint === fingerprint) return latest.result;
-    const result = run();
-    this.#inFlight.set(sessionName, { fingerprint, result });
-    try {
-      return await result;
-    } finally {
-      if (this.#inFlight.get(sessionName)?.result === result) this.#inFlight.delete(sessionName);
-    }
   }
 
   #parseConfig(
@@ -329,6 +307,13 @@ export class TtlRegistrations {
       })
     );
   }
+}
+
+/** Returns a string that is equal for registration requests that have the same effect. */
+function toFingerprint(config: TtlConfig, { principal }: TtlCaller): string {
+  const sessionName = Buffer.from(config.secretHash).toString('base64');
+  const { registeredAt: _, ...spec } = config.spec;
+  return JSON.stringify([sessionName, principal.identities, spec, config.takeover, config.ttlMs]);
 }
 
 function createNotRegisteredError({ service, id }: RegistrationTarget): RollcallError {

@@ -46,7 +46,8 @@ export function createSelfCheck({
   metrics,
   ...otherDeps
 }: SelfCheckDeps): MemberDiagnosticsProvider {
-  let inFlight: Promise<MemberDiagnostics> | undefined;
+  let nextRun: Promise<MemberDiagnostics> | undefined;
+  let previousRun: Promise<unknown> = Promise.resolve();
   let previousScan: Promise<unknown> = Promise.resolve();
   return {
     get load() {
@@ -54,12 +55,14 @@ export function createSelfCheck({
       const { user, system } = process.cpuUsage();
       return { requests, longestMs, cpuMs: (user + system) / 1_000 };
     },
-    /** Runs the diagnostic checks. Concurrent callers share the result of the run in progress. */
+    /** Runs the diagnostic checks. Callers that arrive during a run share the next one. */
     diagnose: () => {
-      inFlight ??= runDiagnostics({ config, ...otherDeps }).finally(() => {
-        inFlight = undefined;
+      nextRun ??= previousRun.then(() => {
+        nextRun = undefined;
+        return runDiagnostics({ config, ...otherDeps });
       });
-      return inFlight;
+      previousRun = nextRun.catch(() => undefined);
+      return nextRun;
     },
     warnings: (from) => config.recentLog?.since(from) ?? [],
     slowRequests: (from) => metrics.slowest.since(from),

@@ -49,3 +49,11 @@ test('a waiting request is rejected at its timeout while an earlier one is still
   expect(await next).toBe(1_000);
   expect(timers.size).toBe(0);
 });
+
+test('a request shares only the result of an identical one that started after it arrived', async () => {
+  const queue = new RequestQueue({ nowMs: () => 0, after: () => () => {} });
+  let runs = 0;
+  const fingerprints = ['x', 'x', 'x', 'y', 'x', undefined, undefined, 'x'];
+  const results = fingerprints.map((text) => queue.run('a', 1_000, async () => ++runs, text));
+  expect(await Promise.all(results)).toEqual([1, 2, 2, 3, 4, 5, 6, 7]);
+});

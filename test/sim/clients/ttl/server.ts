@@ -20,6 +20,8 @@ import type { StreamTap } from '../sdk/tap.js';
 
 export const SERVICE = 'kept';
 const TIMEOUT_MS = 1_000;
+/** Shorter than a typical renewal, which waits for a session tick. */
+const REPEAT_AFTER_MS = 80;
 const { Catalog } = services;
 
 /** Caller identity for calls that a member makes on its own behalf. */
@@ -96,21 +98,29 @@ export class TtlServer implements SimProgram {
   }
 
   /**
-   * Sends a heartbeat. Occasionally changes the port first, or deregisters until the next
-   * heartbeat.
+   * Sends a heartbeat. Occasionally changes the port first, deregisters until the next
+   * heartbeat, or repeats the heartbeat at the same member without waiting for the response.
    */
   async #tick(): Promise<void> {
     const draw = this.#options.isSteady ? undefined : this.#random.below(20);
     if (draw === 0) this.#port++;
+    const endpoint = this.#random.pick(this.#net.endpoints);
+    const renew = () => this.#call(endpoint, (channel) => this.#renew(channel));
+    if (draw === 1) return this.#call(endpoint, (channel) => this.#deregister(channel));
+    if (draw !== undefined && draw >= 15) this.#time.after(REPEAT_AFTER_MS, () => void renew());
+    return renew();
+  }
+
+  async #call(endpoint: string, send: (channel: SimChannel) => Promise<void>): Promise<void> {
     const channelOptions = {
       net: this.#net,
       caller: this.#caller,
       time: this.#time,
       tap: noStream,
     };
-    const channel = new SimChannel(this.#random.pick(this.#net.endpoints), channelOptions);
+    const channel = new SimChannel(endpoint, channelOptions);
     try {
-      await (draw === 1 ? this.#deregister(channel) : this.#renew(channel));
+      await send(channel);
     } catch (error) {
       if (!isRollcallError(error)) throw error;
       this.#cluster.world.note(`${this.name} ${error.code}`);
@@ -129,15 +139,20 @@ export class TtlServer implements SimProgram {
       ...endpoint,
       ttlMs: this.#options.ttlMs,
     };
-    const { instance } = await channel.callUnary(Catalog.RegisterTtl, request, {
+    const epochAtSend = this.#clusterEpoch;
+    const applied = this.#cluster.members.flatMap(({ member }) => member?.core.tree.revision ?? []);
+    const revisionAtSend = applied.length === 0 ? 0 : Math.min(...applied);
+    const { instance, revision } = await channel.callUnary(Catalog.RegisterTtl, request, {
       timeoutMs: TIMEOUT_MS,
     });
     world.count('TTL renewals');
-    this.#recordHeartbeat(
-      instance!.incarnation,
-      sentMs,
-      channel.clusterEpoch && formatEpochToken(channel.clusterEpoch),
-    );
+    const epoch = channel.clusterEpoch && formatEpochToken(channel.clusterEpoch);
+    // An early expiry would reveal this only if it happened to the last renewal of a session.
+    if (epoch === epochAtSend && revision < revisionAtSend)
+      this.#cluster.problem(
+        `S17: ${this.name} sent a renewal at revision ${revisionAtSend}, and got the result of one at revision ${revision}`,
+      );
+    this.#recordHeartbeat(instance!.incarnation, sentMs, epoch);
   }
 
   async #deregister(channel: SimChannel): Promise<void> {
