@@ -3,7 +3,7 @@
  * behalf of one external client, all under one deadline.
  */
 
-import type { Cancel } from '../lib/environment.js';
+import type { Cancel, Clock } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
 import type { CheckResult } from '../model/health-check.js';
@@ -44,17 +44,21 @@ interface PendingRequest {
 
 /**
  * Runs `action` with a local client and closes it afterwards. A `timeoutMs` of 0 selects the
- * default timeout.
+ * default timeout. If `signal` aborts, writes that have not left this member are cancelled.
  */
 export async function withLocalClient<Result>(
   context: CallContext,
-  { principal, timeoutMs }: RequestContext,
+  { principal, timeoutMs, signal }: RequestContext,
   action: (client: LocalClient) => Promise<Result>,
 ): Promise<Result> {
   const client = new LocalClient(context, principal, timeoutMs);
+  const cancel = (): void => client.abandon('ABORTED', 'the client has cancelled the request');
+  if (signal?.aborted === true) cancel();
+  signal?.addEventListener('abort', cancel);
   try {
     return await action(client);
   } finally {
+    signal?.removeEventListener('abort', cancel);
     client.close();
   }
 }
@@ -62,12 +66,14 @@ export async function withLocalClient<Result>(
 export class LocalClient implements CallSink {
   readonly #service: Service;
   readonly #attachment: Attachment;
-  readonly #timeoutMs: number;
+  readonly #clock: Clock;
+  readonly #deadlineMs: number;
   readonly #pending = new Map<number, PendingRequest>();
   readonly #touches = new Map<number, PendingRequest>();
   readonly #cancelTimeout: Cancel;
   #observer: ((delivery: Delivery) => void) | undefined;
   #lastId = 0;
+  #hasOnlyRead = true;
   #failure: RollcallError | undefined;
   /**
    * The error for subsequent heartbeats. Set once the session has ended or has moved to another
@@ -78,13 +84,18 @@ export class LocalClient implements CallSink {
   /** A `timeoutMs` of 0 selects the default timeout. */
   constructor(context: CallContext, principal: Principal, timeoutMs: number) {
     this.#service = context.service;
-    this.#timeoutMs = Math.min(timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX);
+    const waitMs = Math.min(timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX);
+    this.#clock = context.deps;
+    this.#deadlineMs = context.deps.nowMs() + waitMs;
     this.#attachment = attachIsolated(context, { ...principal, ordered: true }, this);
-    this.#cancelTimeout = context.deps.after(this.#timeoutMs, () => {
-      const text =
-        'timed out waiting for confirmation by a leader: the request may have been applied';
-      this.fail(new RollcallError('TIMEOUT', text, { outcome: 'unknown' }));
-    });
+    this.#cancelTimeout = context.deps.after(waitMs, () =>
+      this.abandon('TIMEOUT', 'timed out waiting for confirmation by a leader'),
+    );
+  }
+
+  /** The time until the deadline. It is at least 1, because 0 would select the default. */
+  get #remainingMs(): number {
+    return Math.max(1, Math.floor(this.#deadlineMs - this.#clock.nowMs()));
   }
 
   /**
@@ -92,7 +103,7 @@ export class LocalClient implements CallSink {
    */
   send(request: RequestWithoutId<Request>): Promise<SuccessDelivery> {
     const id = ++this.#lastId;
-    return this.#submit({ ...request, id, timeoutMs: this.#timeoutMs } as Request, id);
+    return this.#submit({ ...request, id, timeoutMs: this.#remainingMs } as Request, id);
   }
 
   /** Runs a linearizable query. */
@@ -107,7 +118,7 @@ export class LocalClient implements CallSink {
     caller: CallerInfo = NO_CALLER_INFO,
   ): Promise<Outgoing<Response>> {
     const id = ++this.#lastId;
-    const header = { id, seq: 0, timeoutMs: this.#timeoutMs };
+    const header = { id, seq: 0, timeoutMs: this.#remainingMs };
     const request = operation.toRequest(message, header, caller);
     if (request instanceof RollcallError) throw request;
     const delivery = await this.#submit(request, id);
@@ -126,7 +137,9 @@ export class LocalClient implements CallSink {
    */
   async write(body: CommandBody, seq: number): Promise<SuccessDelivery> {
     const id = ++this.#lastId;
-    const request = toWriteRequest(body, { id, seq, timeoutMs: this.#timeoutMs });
+    const timeoutMs = this.#remainingMs;
+    // Even closing a session must not happen late, because later requests share the session.
+    const request = toWriteRequest(body, { id, seq, timeoutMs, proposalTimeoutMs: timeoutMs });
     if (request instanceof RollcallError) throw request;
     return this.#submit(request, id);
   }
@@ -182,6 +195,13 @@ export class LocalClient implements CallSink {
     this.#rejectAll(this.#touches, this.#failure);
   }
 
+  /** Fails all pending and later requests, with an unknown outcome unless all were reads. */
+  abandon(code: 'TIMEOUT' | 'ABORTED', reason: string): void {
+    const outcome = this.#hasOnlyRead ? 'not-applied' : 'unknown';
+    const text = this.#hasOnlyRead ? reason : `${reason}: the request may have been applied`;
+    this.fail(new RollcallError(code, text, { outcome }));
+  }
+
   #rejectAll(pendingRequests: Map<number, PendingRequest>, error: RollcallError): void {
     for (const { reject } of pendingRequests.values()) reject(error);
     pendingRequests.clear();
@@ -194,6 +214,7 @@ export class LocalClient implements CallSink {
   ): Promise<SuccessDelivery> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure);
+      this.#hasOnlyRead &&= request.type === 'read';
       pendingRequests.set(requestId, { resolve, reject });
       this.#attachment.submit([request]);
     });

@@ -30,6 +30,8 @@ export interface RequestContext {
   readonly principal: Principal;
   /** The client's timeout, or 0 for the default. */
   readonly timeoutMs: number;
+  /** Aborts when the client has disconnected or cancelled the request. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

@@ -93,6 +93,9 @@ interface TtlConfig {
   readonly label: string;
 }
 
+/** Runs `action` with a new local client, within the time that remains for the request. */
+type WithClient = <Result>(action: (client: LocalClient) => Promise<Result>) => Promise<Result>;
+
 type RegisteredInstance = Pick<TtlRegistrationResult, 'instance' | 'revision'>;
 
 /**
@@ -140,7 +143,7 @@ export class TtlRegistrations {
     const result = await this.#enqueue(
       config.spec,
       caller,
-      (queued) => this.#registerOrRenew(config, queued),
+      (withClient) => this.#registerOrRenew(config, withClient),
       toFingerprint(config, caller),
     );
     const isDraining = config.spec.state === 'DRAINING';
@@ -210,8 +213,8 @@ export class TtlRegistrations {
       const validationError = validateName(target[name]);
       if (validationError !== undefined) throw invalidArgument(`${name}: ${validationError}`);
     }
-    return this.#enqueue(target, caller, (queued) =>
-      withLocalClient(this.#context, queued, async (client) => {
+    return this.#enqueue(target, caller, (withClient) =>
+      withClient(async (client) => {
         const { existing } = await readRegistration(client, target);
         const isOwner =
           existing &&
@@ -233,17 +236,21 @@ export class TtlRegistrations {
   #enqueue<Result>(
     { service, id }: RegistrationTarget,
     caller: TtlCaller,
-    attempt: (caller: TtlCaller) => Promise<Result>,
+    attempt: (withClient: WithClient) => Promise<Result>,
     fingerprint?: string,
   ): Promise<Result> {
     const { identities, namespace = '' } = caller.principal;
     const key = JSON.stringify([findAuthenticatedIdentity(identities), namespace, service, id]);
-    return this.#queue.run(
-      key,
-      caller.timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT,
-      (timeoutMs) => retryOnSessionConflict(() => attempt({ ...caller, timeoutMs })),
-      fingerprint,
-    );
+    const { deps } = this.#context;
+    const run = (remainingMs: number): Promise<Result> => {
+      const deadlineMs = deps.nowMs() + remainingMs;
+      const withClient: WithClient = (action) => {
+        const timeoutMs = Math.max(1, Math.floor(deadlineMs - deps.nowMs()));
+        return withLocalClient(this.#context, { ...caller, timeoutMs }, action);
+      };
+      return retryOnSessionConflict(() => attempt(withClient));
+    };
+    return this.#queue.run(key, caller.timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, run, fingerprint);
   }
 
   #toOwner(principal: Principal, { service, id, address, port }: InstanceSpec): TtlOwner {
@@ -277,8 +284,8 @@ export class TtlRegistrations {
     return { spec, takeover, secretHash, ttlMs, label };
   }
 
-  async #registerOrRenew(config: TtlConfig, caller: TtlCaller): Promise<RegisteredInstance> {
-    const registeredInstance = await withLocalClient(this.#context, caller, async (client) => {
+  async #registerOrRenew(config: TtlConfig, withClient: WithClient): Promise<RegisteredInstance> {
+    const registeredInstance = await withClient(async (client) => {
       const { existing, revision } = await readRegistration(client, config.spec);
       if (isUnchanged(existing, config)) {
         await joinSession(client, existing);
@@ -293,7 +300,7 @@ export class TtlRegistrations {
     });
     return (
       registeredInstance ??
-      withLocalClient(this.#context, caller, async (client) => {
+      withClient(async (client) => {
         const { secretHash, ttlMs: requestedTimeoutMs, label } = config;
         const sessionOptions = {
           secretHash,

@@ -332,8 +332,13 @@ export interface WriteRequest extends RequestBase {
    */
   readonly body: Uint8Array;
   readonly seq: number;
-  /** If positive and less than `timeoutMs`, the time within which a leader must append it. */
+  /**
+   * If positive and less than `timeoutMs`, the time within which a leader must append it. Without
+   * it, a `closeSession` is never cancelled.
+   */
   readonly proposalTimeoutMs?: number | undefined;
+  /** The write's call, if several calls share the attachment. Its end cancels the write. */
+  readonly call?: { readonly isOver: boolean } | undefined;
   /** For access rule changes: the risks that the client has explicitly confirmed. */
   readonly accepts?: ConfirmedRisks;
   /** For a registration: asks for a watch of the instance's node, under this request's ID. */

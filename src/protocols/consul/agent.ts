@@ -120,7 +120,12 @@ export class Agent {
   ) {
     this.machine = machine;
     this.#instances = managedInstances;
-    this.#caller = { host: machine.host, principal: toPrincipal(request), timeoutMs: 0 };
+    this.#caller = {
+      host: machine.host,
+      principal: toPrincipal(request),
+      timeoutMs: 0,
+      signal: request.signal,
+    };
   }
 
   /** Throws if the `Namespace` field of a body names another namespace than the request does. */

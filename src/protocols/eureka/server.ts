@@ -185,8 +185,8 @@ export function startEurekaServer(context: ProtocolContext): Promise<ProtocolSer
  */
 const WRITE_TIMEOUT_MS = 4_000;
 
-function toTtlCaller({ identities, address }: CompatRequest): TtlCaller {
-  return { principal: { identities }, address, timeoutMs: WRITE_TIMEOUT_MS };
+function toTtlCaller({ identities, address, signal }: CompatRequest): TtlCaller {
+  return { principal: { identities }, address, timeoutMs: WRITE_TIMEOUT_MS, signal };
 }
 
 function toTarget({ pathParams }: CompatRequest) {

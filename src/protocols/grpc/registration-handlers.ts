@@ -81,7 +81,10 @@ export function createTtlHandlers(context: GrpcContext) {
     (call: ServerCall<Message>, reply: AnyReply): void => {
       const timeoutMs = getCallTimeoutMs(call, deps);
       const caller = { principal: getPrincipal(call), address: getPeerAddress(call), timeoutMs };
-      handle(call.request, caller)
+      const ended = new AbortController();
+      // Every call ends with this event. Giving a reason avoids the cost of creating an exception.
+      call.on('cancelled', () => ended.abort('ended'));
+      handle(call.request, { ...caller, signal: ended.signal })
         .catch((error) => (isRollcallError(error) ? error : onFault(error)))
         .then(createCallFinisher(context, reply, name));
     };

@@ -355,7 +355,10 @@ const OPERATIONS: {
 } = {
   open: { ...SESSION_STREAM_OPERATIONS.open, field: 'open' },
   attach: { ...SESSION_STREAM_OPERATIONS.attach, field: 'open' },
-  close: { toRequest: (_, header) => toWriteRequest({ kind: 'closeSession' }, header) },
+  close: {
+    toRequest: (_, header) =>
+      toWriteRequest({ kind: 'closeSession' }, { ...header, proposalTimeoutMs: 0 }),
+  },
   skip: { toRequest: (_, header) => toWriteRequest({ kind: 'skip' }, header) },
   create: { ...TREE_OPERATIONS.Create, field: 'create' },
   set: { ...TREE_OPERATIONS.Set, field: 'set' },

@@ -147,9 +147,10 @@ class UnaryCaller implements CallSink, CallerInfo {
   }
 
   submit(pendingCall: PendingCall): void {
-    const { request } = pendingCall;
+    const { request, call } = pendingCall;
     this.#pending.set(request.id, pendingCall);
-    if (this.#queue.push(request) === 1) this.#deps.deps.defer(this.#flush);
+    const queued = request.type === 'write' ? { ...request, call } : request;
+    if (this.#queue.push(queued) === 1) this.#deps.deps.defer(this.#flush);
   }
 
   deliver(batch: readonly Delivery[]): void {

@@ -27,6 +27,8 @@ export interface CompatRequest {
   readonly identities: readonly string[];
   /** The client's source address. */
   readonly address: string;
+  /** Aborts when the client disconnects. GET requests have none, because they write nothing. */
+  readonly signal?: AbortSignal | undefined;
   /** Reads the request body. Rejects with TOO_LARGE if it exceeds the limit. */
   text(): Promise<string>;
   /** Like `text`, for a binary body with its own limit. */
@@ -66,6 +68,7 @@ export interface CompatDeps {
   withClient<Result>(
     principal: Principal,
     action: (client: LocalClient) => Promise<Result>,
+    signal?: AbortSignal,
   ): Promise<Result>;
 }
 

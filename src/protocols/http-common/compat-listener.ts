@@ -160,6 +160,7 @@ class CompatDispatcher<Deps> {
       headers,
       identities,
       address,
+      signal: incoming.method === 'GET' ? undefined : c.req.raw.signal,
       text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
       bytes,
       longPoll: async (task) => {

@@ -46,8 +46,8 @@ function createBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
     logger,
     deps: env,
   });
-  const withClient: CompatDeps['withClient'] = (principal, action) =>
-    withLocalClient(callContext, { principal, timeoutMs: 0 }, action);
+  const withClient: CompatDeps['withClient'] = (principal, action, signal) =>
+    withLocalClient(callContext, { principal, timeoutMs: 0, signal }, action);
   return {
     ...context,
     onFault,

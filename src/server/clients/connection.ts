@@ -46,6 +46,8 @@ export interface Slot {
   readonly deadlineMs: number;
   /** For writes: the time from which no leader may append it. Infinity if it is never cancelled. */
   proposeByMs: number;
+  /** For writes: the call whose end cancels it. */
+  call?: { readonly isOver: boolean } | undefined;
   /** The client's identities at the time of the request. */
   readonly identities: readonly string[];
   work: ReadRequest | WatchStart | undefined;
@@ -264,6 +266,7 @@ export class ClientConnection implements Attachment, Subscriber {
       id,
       deadlineMs,
       proposeByMs: deadlineMs,
+      call: undefined,
       identities: this.binding.identities,
       work,
       watchesInstance: false,

@@ -215,8 +215,10 @@ export class RequestAdmission {
     const { id, kind, timeoutMs, proposalTimeoutMs = 0 } = request;
     const waitedMs = this.#deps.authzPrecheck.getWaitedMs(request);
     const slot = connection.open(id, this.#computeDeadline(timeoutMs) - waitedMs);
-    // Closing a session is right however late it is, and its client often does not wait.
-    if (kind === 'closeSession') slot.proposeByMs = Number.POSITIVE_INFINITY;
+    slot.call = request.call;
+    // Closing an unshared session is right however late it is, and its client often does not wait.
+    if (kind === 'closeSession' && proposalTimeoutMs === 0)
+      slot.proposeByMs = Number.POSITIVE_INFINITY;
     else if (proposalTimeoutMs > 0)
       slot.proposeByMs = Math.min(
         slot.deadlineMs,

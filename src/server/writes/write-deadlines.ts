@@ -26,7 +26,7 @@ const WRITE_UNCONFIRMED = unknownOutcome(
 /** Returns for how long a leader may still append the write: 0 if it is cancelled. */
 export function getProposalTimeoutMs(slot: Slot, nowMs: number): number {
   if (!isCancellable(slot)) return REQUEST_TIMEOUT_MS_MAX;
-  if (slot.done !== undefined || slot.connection.isClosed) return 0;
+  if (slot.done !== undefined || slot.connection.isClosed || slot.call?.isOver === true) return 0;
   return Math.max(0, Math.floor(slot.proposeByMs - nowMs));
 }
 

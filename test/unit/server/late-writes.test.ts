@@ -106,3 +106,24 @@ test('a membership request that timed out in transit is rejected', () => {
   expect(codes).toEqual(['TIMEOUT']);
   expect(cluster.idOf(cluster.leader)).toBe(cluster.idOf(leader));
 });
+
+test('a request to close a session is cancelled if it has a proposal timeout', () => {
+  const { cluster, client, heal } = createPartitionedSession();
+  const body = { kind: 'closeSession' } as const;
+  const header = { id: 9, seq: 1, timeoutMs: 200, proposalTimeoutMs: 200 };
+  client.submit({ type: 'write', ...header, ...body, body: encodeBody(body) });
+  heal();
+  expect(cluster.leader.tree.sessionCount).toBe(1);
+});
+
+test('the write of a cancelled call is not resent, although its attachment stays open', () => {
+  const { cluster, client, heal } = createPartitionedSession();
+  const call = { isOver: false };
+  const header = { id: 9, seq: 0, timeoutMs: 60_000, call };
+  client.submit({ type: 'write', ...header, kind: 'create', body: encodeBody(create('/late')) });
+  client.write(create('/awaited'));
+  call.isOver = true;
+  heal();
+  expect(cluster.leader.tree.get('/late')).toBeUndefined();
+  expect(cluster.leader.tree.get('/awaited')).toBeDefined();
+});

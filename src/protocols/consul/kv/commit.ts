@@ -207,7 +207,7 @@ async function pruneParents(context: KvContext, deleted: ReadonlySet<string>): P
   }
 }
 
-async function submit({ deps, principal }: KvContext, plan: Plan) {
+async function submit({ deps, principal, signal }: KvContext, plan: Plan) {
   const body = { kind: 'transact', ...plan } as const;
   const bytes = encodeBody(body).length;
   if (bytes > REQUEST_BYTES_MAX) {
@@ -215,7 +215,7 @@ async function submit({ deps, principal }: KvContext, plan: Plan) {
     throw new RollcallError('TOO_LARGE', text);
   }
   const delivery = await deps
-    .withClient(principal, (client) => client.write(body, 0))
+    .withClient(principal, (client) => client.write(body, 0), signal)
     .catch(rethrowWithQuotaHint);
   const createRevisions = new Map<string, number>();
   for (const [i, result] of expectOutcome(delivery, 'transacted').results.entries())

@@ -23,6 +23,7 @@ const OMITTED_VALUE = new Uint8Array(0);
 export interface KvContext {
   readonly deps: Pick<CompatDeps, 'service' | 'time' | 'withClient'>;
   readonly principal: Principal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadScope extends Scope {

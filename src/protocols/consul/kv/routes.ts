@@ -42,7 +42,7 @@ const RAW_HEADERS = {
 const NANOSECONDS_PER_MS = 1_000_000;
 
 function toContext(request: CompatRequest, deps: CompatDeps): KvContext {
-  return { deps, principal: toPrincipal(request) };
+  return { deps, principal: toPrincipal(request), signal: request.signal };
 }
 
 /** Returns the key as the client sent it. Its slashes may be percent-encoded. */

@@ -63,7 +63,12 @@ export async function removeInstance(
 }
 
 function toTtlCaller(c: Request): TtlCaller {
-  return { principal: getPrincipal(c), address: c.get('client').address, timeoutMs: 0 };
+  return {
+    principal: getPrincipal(c),
+    address: c.get('client').address,
+    timeoutMs: 0,
+    signal: c.req.raw.signal,
+  };
 }
 
 type DepartureRecord = Parameters<typeof describeReason>[0];

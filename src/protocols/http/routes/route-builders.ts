@@ -210,5 +210,6 @@ export function withRequestClient<Result>(
   { context }: RouteDeps,
   task: (localClient: LocalClient) => Promise<Result>,
 ): Promise<Result> {
-  return withLocalClient(context, { principal: getPrincipal(c), timeoutMs: 0 }, task);
+  const signal = c.req.method === 'GET' ? undefined : c.req.raw.signal;
+  return withLocalClient(context, { principal: getPrincipal(c), timeoutMs: 0, signal }, task);
 }
