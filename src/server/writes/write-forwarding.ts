@@ -61,8 +61,10 @@ export class WriteForwarder {
   dispatch(nowMs: number): void {
     const { raft, changes, outgoing, clocks } = this.#deps;
     // After a process pause, the sockets hold requests of clients that have given up. Each close
-    // is read a few event-loop iterations after its request, so wait for those.
-    if (nowMs - this.#dispatchedAtMs > CONFIRMATION_AGE_MS_MAX)
+    // is read a few event-loop iterations after its request, so wait for those. Never wait twice
+    // in a row, or a member whose every iteration is slow would send nothing.
+    const wasHeld = this.#dispatchedAtMs < this.#heldUntilMs;
+    if (!wasHeld && nowMs - this.#dispatchedAtMs > CONFIRMATION_AGE_MS_MAX)
       this.#heldUntilMs = nowMs + this.#tuning.sessionTickMs;
     this.#dispatchedAtMs = nowMs;
     const { leader } = raft;

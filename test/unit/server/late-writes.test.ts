@@ -127,3 +127,15 @@ test('the write of a cancelled call is not resent, although its attachment stays
   expect(cluster.leader.tree.get('/late')).toBeUndefined();
   expect(cluster.leader.tree.get('/awaited')).toBeDefined();
 });
+
+test('a member whose every event-loop iteration is as long as a pause still proposes writes', () => {
+  const cluster = SingleMemberCluster.elected();
+  const client = cluster.connect();
+  cluster.nowMs += 2_000;
+  client.write(create('/awaited'), 0, 60_000);
+  for (let i = 0; i < 5; i++) {
+    cluster.turn();
+    cluster.nowMs += 2_000;
+  }
+  expect(cluster.core.tree.get('/awaited')).toBeDefined();
+});
