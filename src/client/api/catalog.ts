@@ -159,8 +159,8 @@ export interface Registration extends AsyncDisposable {
   /**
    * Reports the result of a health check, and resolves with the updated instance. An unknown ID
    * adds a check. Only a first result or a change of status is written, so call it after every run
-   * of the check. Like `setState`, a result that cannot be written in time is kept, and sent with
-   * the next registration or report.
+   * of the check. Like `setState`, a result that cannot be written in time is kept, and the latest
+   * result is written when the cluster is reachable again.
    */
   reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
   /**

@@ -49,6 +49,11 @@ export interface OperationPlan<T> {
    * already applied.
    */
   readonly isSessionlessWrite?: boolean | undefined;
+  /**
+   * True for a write that removes what the session no longer wants. It keeps its place in the queue
+   * while the cluster is unreachable or rejects the client's credentials.
+   */
+  readonly isCleanup?: boolean;
   /** Approximate size of the encoded message. */
   readonly bytes: number;
   /** Parses the response. Throws a RollcallError if it is not of the expected kind. */
@@ -76,6 +81,7 @@ export class Operation<T = unknown> implements DeadlineEntry {
   message: OperationMessage;
   readonly isWrite: boolean;
   readonly isSessionlessWrite: boolean;
+  readonly isCleanup: boolean;
   readonly bytes: number;
   readonly timeoutMs: number;
   readonly parseResponse: (response: OperationResponse) => T;
@@ -109,6 +115,7 @@ export class Operation<T = unknown> implements DeadlineEntry {
     this.message = plan.message;
     this.isWrite = plan.isWrite;
     this.isSessionlessWrite = plan.isSessionlessWrite === true;
+    this.isCleanup = plan.isCleanup === true;
     this.bytes = plan.bytes;
     this.parseResponse = plan.parseResponse;
     this.timeoutMs = timeoutMs;

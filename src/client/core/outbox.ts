@@ -320,10 +320,11 @@ export class Outbox {
     if (!operation.isWrite || operation.message.seq === 0) this.finish(operation);
   }
 
+  /** Fails all calls except cleanup writes, which end with their session. */
   giveUpAll(errorFactory: ErrorFactory): void {
     const getError = memoizeByOutcome(errorFactory);
     for (const operation of this.#getUnfinished())
-      this.giveUp(operation, getError(operation.outcome));
+      if (!operation.isCleanup) this.giveUp(operation, getError(operation.outcome));
   }
 
   settle(operation: Operation, response: wire.OperationResponse): void {

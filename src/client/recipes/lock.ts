@@ -2,6 +2,7 @@
  * Distributed lock and semaphore recipes, built on sequential ephemeral nodes. Both are fair (FIFO)
  * and not reentrant.
  */
+import type { Time } from '../../lib/environment.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Cause } from '../../model/event.js';
@@ -9,7 +10,6 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/async-context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
-import type { Entropy } from '../core/entropy.js';
 import { AuthErrorTracker } from '../core/log.js';
 import {
   abortedError,
@@ -204,7 +204,7 @@ async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
   let queueNode: QueueNode | undefined;
   try {
     if (deadline.aborted) throw acquireTimeoutError(waitContext);
-    queueNode = await joinQueue(session, waitOptions, deps.entropy);
+    queueNode = await joinQueue(session, waitOptions, deps);
     await waitForTurn(waitContext, queueNode);
     return new AcquiredLock(deps, queueNode, release);
   } catch (error) {
@@ -363,9 +363,11 @@ class QueueNode {
   readonly session: Session;
   readonly #endSignal = new EndSignal();
   readonly #watch: Disposable;
+  readonly #time: Time;
   #leavePromise: Promise<void> | undefined;
 
-  constructor(session: Session, { path, stat, revision }: CreateResult) {
+  constructor(session: Session, { path, stat, revision }: CreateResult, time: Time) {
+    this.#time = time;
     this.path = path;
     this.createRevision = stat.createRevision;
     this.session = session;
@@ -388,7 +390,9 @@ class QueueNode {
   leave(): Promise<void> {
     // Store the promise before notifying listeners, which may call this method again. The delete
     // itself runs afterwards.
-    this.#leavePromise ??= Promise.resolve().then(() => remove(this.session, this.path));
+    this.#leavePromise ??= Promise.resolve().then(() =>
+      retryCleanup(this.session, this.#time, () => remove(this.session, this.path)),
+    );
     this.#watch[Symbol.dispose]();
     this.#endSignal.end(clientClosedError());
     return this.#leavePromise;
@@ -407,12 +411,12 @@ function nodeDeletedError(path: string, cause: Cause | undefined): RollcallError
 export async function joinQueue(
   session: Session,
   waitOptions: QueueNodeOptions,
-  entropy: Entropy,
+  { entropy, time }: Pick<RecipeDeps, 'entropy' | 'time'>,
 ): Promise<QueueNode> {
   for (let attempt = 1; ; attempt++) {
     const name = `${waitOptions.kind}-${entropy(4).toString('hex')}-`;
     try {
-      return new QueueNode(session, await createOnce(session, waitOptions, name));
+      return new QueueNode(session, await createOnce(session, waitOptions, name, time), time);
     } catch (error) {
       if (!isRollcallError(error, 'NO_PARENT') || attempt === JOIN_ATTEMPTS_MAX) throw error;
       await createContainers(session, waitOptions.path);
@@ -424,6 +428,7 @@ async function createOnce(
   session: Session,
   waitOptions: QueueNodeOptions,
   name: string,
+  time: Time,
 ): Promise<CreateResult> {
   const options = { ...withMaxTimeout(), sequential: true };
   try {
@@ -431,8 +436,29 @@ async function createOnce(
   } catch (error) {
     const isUnknown = isRollcallError(error) && error.outcome === 'unknown';
     if (isUnknown && !session.signal.aborted)
-      await removeByNamePrefix(session, waitOptions.path, name);
+      await retryCleanup(session, time, () => removeByNamePrefix(session, waitOptions.path, name));
     throw error;
+  }
+}
+
+/**
+ * Repeats the removal of a queue node until the cluster responds or the session ends. A failed call
+ * is not resent, and other locks may keep the session alive.
+ */
+async function retryCleanup(
+  session: Session,
+  time: Time,
+  cleanUp: () => Promise<void>,
+): Promise<void> {
+  while (!session.signal.aborted) {
+    try {
+      return await cleanUp();
+    } catch (error) {
+      const isInterrupted =
+        session.state !== 'CONNECTED' || isRollcallError(error, 'UNAUTHENTICATED');
+      if (!isInterrupted && !isTransient(error)) throw error;
+      await sleep(time, REJOIN_DELAY_MS, session.signal);
+    }
   }
 }
 

@@ -233,8 +233,8 @@ async function rollBackEphemeral(
   const transact = { ...deletion.message.transact, guards: [guard] };
   const plan = { ...deletion, message: { ...deletion.message, transact } };
   // Use the maximum timeout. Other registrations may keep the session alive through an outage, and
-  // the register request may still be applied when it reconnects.
-  await connection.call(plan, { timeoutMs: TIMER_MS_MAX });
+  // the register request may have been applied before it.
+  await connection.call({ ...plan, isCleanup: true }, { timeoutMs: TIMER_MS_MAX });
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Keeps one instance registered, by reconciling toward its desired state. After a lost session it
  * opens a new one and re-registers. A takeover or removal by another client is reported and final.
- * An update that cannot be written in time is kept and sent with the next registration, and its
+ * An update that cannot be written in time stays part of the desired state, and its
  * caller gets outcome `unknown`. A rejected update is reverted.
  */
 import { instanceUrl } from '../../codec/instance.js';
@@ -73,6 +73,8 @@ export interface RegistrationDeps {
 
 /** Default timeout of an update, including any wait for re-registration. */
 const UPDATE_TIMEOUT_MS_DEFAULT = 5_000;
+/** Delay before the desired state is written again after a failure. */
+const RECONCILE_DELAY_MS = 200;
 type FinalState = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
 /** Writes one part of the desired state, unless the catalog has it already. */
 type Writer = (instance: Instance, getOptions: () => api.CallOptions) => Promise<Instance>;
@@ -101,6 +103,9 @@ export class ServiceRegistration implements api.Registration {
    */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
+  #isReconcileScheduled = false;
+  /** Number of background writes of the desired state that are in progress. */
+  #lateWrites = 0;
   #endPromise: Promise<void> = Promise.resolve();
 
   constructor(deps: RegistrationDeps, spec: InstanceSpec, claimOptions: ClaimOptions) {
@@ -183,8 +188,8 @@ export class ServiceRegistration implements api.Registration {
   }
 
   /**
-   * Updates the instance. An update that cannot be written in time is kept and sent with the next
-   * registration.
+   * Updates the instance. An update that cannot be written in time is kept, and the latest state is
+   * written when the cluster is reachable again.
    */
   async set(patch: api.InstancePatch, options: api.CallOptions = {}): Promise<Instance> {
     // An explicit address turns off automatic address detection.
@@ -309,9 +314,11 @@ export class ServiceRegistration implements api.Registration {
       await connection.call(plan, options).catch(ignoreErrorCodes('NO_NODE', 'REPLACED'));
     } catch (error) {
       // The session may outlive this registration, so keep trying for as long as it lives.
-      if (!this.#claim.options.static && isRollcallError(error) && isTransient(error)) {
+      if (!this.#claim.options.static) {
         const retry = planDeregister({ service, id, incarnation, inSession: true });
-        connection.call(retry, { timeoutMs: TIMER_MS_MAX }).catch(() => undefined);
+        connection
+          .call({ ...retry, isCleanup: true }, { timeoutMs: TIMER_MS_MAX })
+          .catch(() => undefined);
       }
       throw error;
     }
@@ -366,6 +373,7 @@ export class ServiceRegistration implements api.Registration {
       if (!isRollcallError(error) || this.#isEnded) throw error;
       const willRetry = isTransient(error);
       if (!willRetry && error.outcome === 'not-applied') revert();
+      this.#scheduleReconcile();
       throw willRetry || this.state === 'REGISTERING' ? withOutcome(error, 'unknown') : error;
     } finally {
       if (isSpecUpdate) this.#pendingUpdates--;
@@ -456,7 +464,20 @@ export class ServiceRegistration implements api.Registration {
     return instance;
   }
 
-  /** Writes the changes that were made during a re-registration and that it did not carry. */
+  /** Schedules a write of the desired state, because a failed call is not resent (guarantee C8). */
+  #scheduleReconcile(): void {
+    if (this.#isReconcileScheduled || this.#isEnded) return;
+    this.#isReconcileScheduled = true;
+    this.#deps.time.after(RECONCILE_DELAY_MS, () => {
+      this.#isReconcileScheduled = false;
+      // A re-registration writes the desired state itself.
+      if (this.#isEnded || this.state === 'REGISTERING') return;
+      if (this.#lateWrites > 0 || this.#isClosing) this.#scheduleReconcile();
+      else void this.#writeLateChanges();
+    });
+  }
+
+  /** Writes the changes whose calls failed, or that a re-registration did not carry. */
   async #writeLateChanges(): Promise<void> {
     const { unwritten, removedIds } = this.#claim.checks;
     const writers = [
@@ -466,7 +487,13 @@ export class ServiceRegistration implements api.Registration {
     ];
     // A caller that is still waiting writes the spec itself, and reverts it if it is rejected.
     if (this.#pendingUpdates === 0) writers.push(this.#specWriter);
-    await Promise.allSettled(writers.map((write) => this.#sync(write, {})));
+    const onFailure = (error: unknown): void => {
+      if (isTransient(asRollcallError(error)) || this.state === 'SUSPENDED')
+        this.#scheduleReconcile();
+    };
+    this.#lateWrites++;
+    await Promise.all(writers.map((write) => this.#sync(write, {}).catch(onFailure)));
+    this.#lateWrites--;
   }
 
   /**

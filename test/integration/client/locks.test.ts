@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { type Client, connect, type HeldLock, type Session } from '../../../src/client/index.js';
 import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import {
@@ -379,7 +380,11 @@ describe('a lock holder', () => {
       delete: session.delete.bind(session),
       signal: session.signal,
     } as unknown as Session;
-    const joining = joinQueue(lossySession, { path, kind: 'lock', data: '' }, systemEntropy);
+    const joining = joinQueue(
+      lossySession,
+      { path, kind: 'lock', data: '' },
+      { entropy: systemEntropy, time: systemTime },
+    );
     await expect(joining).rejects.toMatchObject({ code: 'RESULT_DROPPED' });
     expect((await clientA.get(path))!.stat).toMatchObject({ childCount: 0, createCount: 1 });
   });

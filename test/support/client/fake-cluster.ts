@@ -287,11 +287,11 @@ class FakeStream implements ChannelStream {
     else queueMicrotask(() => this.deliver(items));
   };
 
-  /** Ends the stream with a protocol error, as if the client had received an invalid message. */
-  break(): void {
+  /** Ends the stream with an error, by default as if the client had received an invalid message. */
+  break(error = new RollcallError('PROTOCOL', 'no message', { outcome: 'unknown' })): void {
     if (this.#isClosed) return;
     this.close();
-    this.#handler.onEnd(new RollcallError('PROTOCOL', 'no message', { outcome: 'unknown' }));
+    this.#handler.onEnd(error);
   }
 
   /** Ends the stream with WRONG_CLUSTER, because the client expected another cluster epoch. */

@@ -9,6 +9,7 @@ import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registration-manager.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { asClusterId } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
@@ -442,4 +443,35 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
       expect(Math.max(...recoveryTimesMs)).toBeLessThanOrEqual(timeoutMs);
     },
   );
+});
+
+describe('after a call that never reached the log', () => {
+  /** Runs `action` while the member drops all requests, then ends the stream with `code`. */
+  async function loseRequests(
+    code: 'UNAVAILABLE' | 'UNAUTHENTICATED',
+    action: (registration: ServiceRegistration) => Promise<unknown>,
+  ) {
+    const { cluster, time, registration } = await setUpRegistered();
+    const member = cluster.member(A);
+    member.hasNoLeader = true;
+    await Promise.all([action(registration), time.advance(1_600)]);
+    member.hasNoLeader = false;
+    for (const stream of [...member.streams]) stream.break(new RollcallError(code, 'injected'));
+    await time.advance(5_000);
+    expect(cluster.sessions.size).toBe(1);
+    return cluster.catalog.get(PATH);
+  }
+  const CODES = ['UNAVAILABLE', 'UNAUTHENTICATED'] as const;
+
+  test.each(CODES)('the desired state and checks are written despite %s', async (code) => {
+    const instance = await loseRequests(code, async (registration) => {
+      await captureError(registration.setState('DRAINING', { timeoutMs: 100 }));
+      await captureError(registration.reportCheck(FAILING, { timeoutMs: 100 }));
+    });
+    expect(instance).toMatchObject({ state: DRAINING, checks: { db: 'critical' } });
+  });
+
+  test.each(CODES)('a closed registration is removed despite %s', async (code) => {
+    expect(await loseRequests(code, (registration) => registration.close())).toBeUndefined();
+  });
 });
