@@ -38,12 +38,16 @@ export interface Channel {
     request: Outgoing<Request>,
     options: UnaryCallOptions,
   ): Promise<Response>;
-  /** Closes the channel and all of its streams, without notifying the stream handlers. */
+  /**
+   * Closes the channel and all of its streams, without notifying the stream handlers. Writes that
+   * are still in the socket's send buffer are discarded.
+   */
   close(): void;
 }
 
 export interface UnaryCallOptions {
   readonly timeoutMs: number;
+  readonly isWrite?: boolean;
   readonly signal?: AbortSignal | undefined;
   /**
    * The expected cluster epoch. A member in another epoch rejects the call with WRONG_CLUSTER. If

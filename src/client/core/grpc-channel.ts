@@ -127,6 +127,8 @@ class GrpcChannel implements Channel {
   readonly #epochTracker = new EpochTracker();
   /** The TCP socket, once its handshake has completed. */
   #socket: Socket | undefined;
+  /** Number of failed unary writes, and of streams, with a write that the member may not have read. */
+  #unansweredWrites = 0;
   isConnected = false;
   #isClosed = false;
 
@@ -197,7 +199,7 @@ class GrpcChannel implements Channel {
     call.once('error', ({ metadata }: ServiceError) =>
       this.#epochTracker.recordFromMetadata(metadata),
     );
-    const stream = wrapStream(call, this.endpoint, handler);
+    const stream = this.#trackWrites(call, wrapStream(call, this.endpoint, handler));
     this.#streams.add(stream);
     call.on('close', () => this.#streams.delete(stream));
     return stream;
@@ -213,6 +215,10 @@ class GrpcChannel implements Channel {
         // A RollcallError here means that no token was available and the request was never sent.
         if (isRollcallError(error)) throw error;
         if (!this.isConnected) throw this.#createUnreachableError(error);
+        if (callOptions.isWrite === true && !error.metadata?.get(ERROR_TRAILER).length) {
+          this.#unansweredWrites++;
+          if (this.#isClosed) this.#reset();
+        }
         throw toStreamError(error, this.endpoint);
       },
     );
@@ -223,8 +229,42 @@ class GrpcChannel implements Channel {
     this.#isClosed = true;
     for (const stream of [...this.#streams]) stream.close();
     // A member can discard a connection that was reset in its accept queue without any handshake.
-    if (!this.isConnected && this.#socket?.readyState === 'open') this.#socket.resetAndDestroy();
+    if (!this.isConnected || this.#unansweredWrites > 0) this.#reset();
     closeClient(this.#client);
+  }
+
+  /**
+   * Resets the TCP connection. After an ordinary close, the kernel would keep retransmitting, and
+   * deliver a write when a partition heals, even after the process has exited (guarantee C8).
+   */
+  #reset(): void {
+    if (this.#socket?.readyState === 'open') this.#socket.resetAndDestroy();
+  }
+
+  /** Counts the stream in `#unansweredWrites` while its latest write has no response. */
+  #trackWrites(call: SessionCall, stream: ChannelStream): ChannelStream {
+    let pendingId = 0;
+    let hasSessionlessWrite = false;
+    const setPending = (id: number): void => {
+      this.#unansweredWrites += Math.sign(id) - Math.sign(pendingId);
+      pendingId = id;
+      hasSessionlessWrite &&= id > 0;
+    };
+    call.prependListener('data', ({ items }: wire.StreamResponse) => {
+      if (pendingId > 0 && items.some(({ response }) => response?.id === pendingId)) setPending(0);
+    });
+    const send: ChannelStream['send'] = (frame) => {
+      for (const { id = 0, seq, proposalTimeoutMs } of frame.operations ?? []) {
+        if (proposalTimeoutMs === undefined) continue;
+        setPending(id);
+        hasSessionlessWrite ||= seq === 0;
+      }
+      // A reset would discard this frame and start the session's grace period. Attaching the
+      // session elsewhere invalidates its writes instead.
+      if (frame.leaving === true && !hasSessionlessWrite) setPending(0);
+      return stream.send(frame);
+    };
+    return { ...stream, send };
   }
 
   async #diagnoseFailure(): Promise<RollcallError> {

@@ -180,7 +180,8 @@ class RetryingUnaryCall<Request, Response> {
       } catch (error) {
         if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
           this.#lastRejection = error;
-        if (this.#isDeadlineExceeded) {
+        const isAbandonedWrite = this.#deadline.limit.aborted && this.outcome === 'unknown';
+        if (this.#isDeadlineExceeded || isAbandonedWrite) {
           // The caller's deadline may have left this member very little time, so the timeout does
           // not prove that it is hung. Probe it instead of abandoning it.
           clientState.probe(channel);
@@ -213,6 +214,7 @@ class RetryingUnaryCall<Request, Response> {
       const { limit: signal } = this.#deadline;
       const response = await channel.callUnary(method, request, {
         timeoutMs,
+        isWrite: kind !== 'read',
         signal,
         clusterEpoch,
       });
