@@ -46,6 +46,8 @@ export class WriteForwarder {
   #progressAtMs = 0;
   #dispatchedAtMs = Number.POSITIVE_INFINITY;
   #heldUntilMs = 0;
+  /** The length of the process pause for which writes are being held, or 0. */
+  #pauseMs = 0;
   /** Number of writes sent to a remote leader, including resends. */
   forwarded = 0;
 
@@ -60,13 +62,7 @@ export class WriteForwarder {
    */
   dispatch(nowMs: number): void {
     const { raft, changes, outgoing, clocks } = this.#deps;
-    // After a process pause, the sockets hold requests of clients that have given up. Each close
-    // is read a few event-loop iterations after its request, so wait for those. Never wait twice
-    // in a row, or a member whose every iteration is slow would send nothing.
-    const wasHeld = this.#dispatchedAtMs < this.#heldUntilMs;
-    if (!wasHeld && nowMs - this.#dispatchedAtMs > CONFIRMATION_AGE_MS_MAX)
-      this.#heldUntilMs = nowMs + this.#tuning.sessionTickMs;
-    this.#dispatchedAtMs = nowMs;
+    this.#trackPause(nowMs);
     const { leader } = raft;
     if (leader === undefined || !changes.hasUnsent || nowMs < this.#heldUntilMs) return;
     const sentAt = clocks.estimate(leader);
@@ -76,6 +72,24 @@ export class WriteForwarder {
       if (raft.role !== 'leader') this.forwarded += batch.count;
       const { timeoutsMs, usesSeq } = changes.getDeadlines(first, batch.count, nowMs);
       outgoing.send(leader, { type: 'forward', boot, first, batch, sentAt, timeoutsMs, usesSeq });
+    }
+  }
+
+  /**
+   * After a process pause, the sockets hold requests of clients that have given up. Each close is
+   * read a few event-loop iterations after its request, so writes are held for a moment. A hold is
+   * not extended, or a member whose every iteration is slow would send nothing.
+   */
+  #trackPause(nowMs: number): void {
+    const gapMs = nowMs - this.#dispatchedAtMs;
+    this.#dispatchedAtMs = nowMs;
+    if (this.#pauseMs > 0) {
+      if (nowMs < this.#heldUntilMs) return;
+      this.#deps.changes.cancelUnsentDueBy(nowMs + this.#pauseMs);
+      this.#pauseMs = 0;
+    } else if (gapMs > CONFIRMATION_AGE_MS_MAX) {
+      this.#pauseMs = gapMs;
+      this.#heldUntilMs = nowMs + this.#tuning.sessionTickMs;
     }
   }
 
@@ -260,6 +274,17 @@ export class OriginQueue {
       if (slot.deadlineMs <= nowMs) failOverdueWrite(slot, number <= this.#sentMax);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
+  }
+
+  /**
+   * Cancels the unsent writes whose proposal timeout ends by `dueMs`, because it may have passed in
+   * a socket. Their client stays connected when a caller gives up, and resends what is still awaited.
+   */
+  cancelUnsentDueBy(dueMs: number): void {
+    let number = this.#applied;
+    for (const slot of this.#slots)
+      if (++number > this.#sentMax && slot.proposeByMs < Math.min(dueMs, slot.deadlineMs))
+        failOverdueWrite(slot, false);
   }
 
   #seal(): void {

@@ -139,3 +139,18 @@ test('a member whose every event-loop iteration is as long as a pause still prop
   }
   expect(cluster.core.tree.get('/awaited')).toBeDefined();
 });
+
+test('a pause counts against the proposal timeout of a write that is read after it', () => {
+  const cluster = SingleMemberCluster.elected();
+  const client = cluster.connect();
+  cluster.nowMs += 10_000;
+  for (const ms of [5_000, 20_000]) {
+    const header = { id: ms, seq: 0, timeoutMs: 60_000, proposalTimeoutMs: ms };
+    client.submit({ type: 'write', ...header, kind: 'create', body: encodeBody(create(`/${ms}`)) });
+  }
+  cluster.advance(200);
+  expect(getResponses(client)).toMatchObject([
+    { code: 'TIMEOUT', outcome: 'not-applied' },
+    { outcome: { type: 'created' } },
+  ]);
+});
