@@ -22,6 +22,7 @@ import {
 } from '../../model/limits.js';
 import type { ProtocolMetrics, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
+import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';
 import type { HostCheck } from './host-check.js';
 import { startHttpListener } from './http-listener.js';
@@ -121,6 +122,7 @@ class CompatDispatcher<Deps> {
           hasWaited = true;
         });
         if (route.isPublic !== true) await this.#requireRole(request);
+        if (route.verb !== 'GET') await rejectIfDisconnected(c.env.incoming.socket, time);
         const response = await route.handle(request, this.#context.deps);
         if (!hasWaited) recordRequest('OK');
         return await this.#send(c, response, hasWaited);

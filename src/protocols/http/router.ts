@@ -2,6 +2,7 @@
 import { type Handler, Hono } from 'hono';
 import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
+import { rejectIfDisconnected } from '../http-common/client-disconnect.js';
 import type { HttpEnv } from './auth.js';
 import { problemResponse } from './problem-details.js';
 import { sendJson } from './response-writer.js';
@@ -78,6 +79,8 @@ function createRouteHandler<Deps extends DiscoveryDeps>(
       const denial = authorize?.(route, c);
       if (denial !== undefined) throw denial;
       const query = parseQuery(c, route.parameters);
+      const socket = route.verb === 'GET' ? undefined : c.env.incoming?.socket;
+      if (socket !== undefined) await rejectIfDisconnected(socket, env);
       const response = await route.handle(c, deps, query);
       if (query.wait === undefined && !wantsEventStream(c, query)) recordRequest('OK');
       return response;

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { request } from 'node:http';
+import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { mentioning } from '../../support/errors.js';
 import { HttpHarness } from '../../support/protocols/http/harness.js';
@@ -40,6 +41,15 @@ test('a node stores arbitrary bytes and is served with headers that stop a brows
   const page = await http.request('/nodes/page');
   expect(page.headers.get('content-type')).toBe('text/plain; charset=utf-8');
   expect(page.headers.get('x-content-type-options')).toBe('nosniff');
+});
+
+test('a write is not applied if its client had closed the connection before it was read', async () => {
+  const { host, hostname, port } = new URL(http.base);
+  const socket = connect(Number(port), hostname).resume();
+  socket.end(`PUT /api/v1/nodes/late HTTP/1.1\r\nhost: ${host}\r\ncontent-length: 1\r\n\r\nx`);
+  await once(socket, 'close');
+  await http.put('/nodes/barrier', '');
+  expect((await http.request('/nodes/late')).status).toBe(404);
 });
 
 describe('conditional writes', () => {
