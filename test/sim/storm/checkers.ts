@@ -60,7 +60,15 @@ export class RemovalChecker {
   }
 
   /** Searches the committed log for nodes that were deleted, or became suspects, while alive. */
-  final(): void {
+  final(clients: readonly StormClient[]): void {
+    const rollbacks = new Map(
+      clients.map((client) => [client.path, client.failedRegistrations ?? 0]),
+    );
+    const takeRollback = (path: string): boolean => {
+      const count = rollbacks.get(path) ?? 0;
+      rollbacks.set(path, count - 1);
+      return count > 0;
+    };
     const { batches, entries } = listEras(this.#cluster)[0]!.truth;
     const appliedAtMs = new Map(entries!.map(({ revision, appliedMs }) => [revision, appliedMs]));
     const removals = batches.flatMap(({ revision, events }) => {
@@ -68,6 +76,7 @@ export class RemovalChecker {
       return events
         .filter(({ type, cause }) => (type === 'deleted' && cause !== 'reap') || cause === 'loss')
         .filter(({ path }) => atMs < (this.#diedAtMs.get(path) ?? Infinity))
+        .filter(({ path, cause }) => cause !== 'client' || !takeRollback(path))
         .map(({ path, cause }) => `${path} at ${atMs.toFixed(0)} ms (${cause})`);
     });
     if (removals.length === 0) return;

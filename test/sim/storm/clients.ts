@@ -25,6 +25,8 @@ const RETRY_MS = 250;
 
 export interface StormClient {
   readonly path: string;
+  /** Number of `register` calls that failed. The client rolls back each one that was applied. */
+  failedRegistrations?: number;
   /** Returns whether the client itself considers its registration and its views up to date. */
   isHealthy(): boolean;
   /** Stops the client. With `vanish`, its connections are not closed. */
@@ -43,18 +45,22 @@ export function startSdkClient(cluster: SimCluster, index: number): StormClient 
     registration = await machine.client
       .register(service, target, { id: name })
       .catch(ignoreOperationalError);
-    if (registration === undefined) machine.process.after(RETRY_MS, register);
+    if (registration !== undefined) return;
+    client.failedRegistrations!++;
+    machine.process.after(RETRY_MS, register);
   };
   void register();
   const views = Array.from({ length: SERVICES_DISCOVERED }, () =>
     machine.client.discover(`s${random.below(SERVICES)}`),
   );
-  return {
+  const client: StormClient = {
     path: instancePath(service, name),
+    failedRegistrations: 0,
     isHealthy: () =>
       registration?.state === 'REGISTERED' && views.every(({ state }) => state === 'LIVE'),
     die: (mode) => machine.die(mode),
   };
+  return client;
 }
 
 export function startZooKeeperClient(cluster: SimCluster, index: number): StormClient {

@@ -49,7 +49,7 @@ export class StormSimulation {
   readonly #load: LoadMonitor;
   readonly #writes: WriteChecker;
   readonly #liveClients: StormClient[] = [];
-  #startedClients = 0;
+  readonly #startedClients: StormClient[] = [];
   #activeMemberFaults = 0;
   /** True from a member fault until the load is normal again. */
   #isRecovering = true;
@@ -74,7 +74,7 @@ export class StormSimulation {
     const isPassing = () => this.#cluster.problems.length === 0;
     for (let i = 0; i < EPISODES && isPassing(); i++) await this.#runEpisode();
     while (this.#removals.isWaiting && isPassing()) await this.#advance(POLL_MS);
-    this.#removals.final();
+    this.#removals.final(this.#startedClients);
     return this.#cluster;
   }
 
@@ -94,7 +94,9 @@ export class StormSimulation {
   }
 
   #startClient(start: typeof startSdkClient): void {
-    this.#liveClients.push(start(this.#cluster, this.#startedClients++));
+    const client = start(this.#cluster, this.#startedClients.length);
+    this.#startedClients.push(client);
+    this.#liveClients.push(client);
   }
 
   async #runEpisode(): Promise<void> {
