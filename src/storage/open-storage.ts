@@ -3,7 +3,8 @@
  * once the cluster is known, the log and checkpoints together. It then reconciles the log with the
  * checkpoint:
  *
- * - If the checkpoint is ahead of the log, the log restarts after the checkpoint.
+ * - If the log lacks the checkpoint's last entry, it has lost synced writes. It restarts after the
+ *   checkpoint, and the member does not vote.
  * - If there is a gap between the checkpoint and the first log entry, it is reported as corruption.
  * - If the checkpoint is unusable, the member starts with empty data and does not vote until it has
  *   caught up (quarantine).
@@ -225,7 +226,7 @@ async function reconcileLogAndCheckpoint(
   const { meta: checkpoint, damage } = await readMeta(checkpoints);
   const index = checkpoint?.snapshot.index ?? 0;
   const stateDamage = checkpointResult.damage ?? damage;
-  if (checkpoint === undefined || index <= getLastIndex(recoveredLog)) {
+  if (checkpoint === undefined || coversEntry(recoveredLog, checkpoint.snapshot)) {
     const gap = index < recoveredLog.base.index ? describeGap(index, recoveredLog.base) : undefined;
     return {
       log,
@@ -244,9 +245,9 @@ async function reconcileLogAndCheckpoint(
 }
 
 /**
- * Restarts the log at a checkpoint that is ahead of the log's last entry. This is safe because the
- * checkpoint contains only committed entries. If the log does not even know the checkpoint's term,
- * it may also have lost a vote, so the member is quarantined (barred from voting).
+ * Quarantines a log that lacks the checkpoint's last entry, and restarts it at the checkpoint. Only
+ * synced entries are applied, so no crash explains this. Unless recovery found damage and salvaged
+ * the hard state, the log has lost a tail of unknown length, which may have held a vote.
  */
 async function resetLogToCheckpoint(
   openedWal: { readonly log: LogStore; readonly recovered: RecoveredLog },
@@ -254,10 +255,12 @@ async function resetLogToCheckpoint(
   checkpoint: string,
 ): Promise<RecoveredLog> {
   const { log, recovered: recoveredLog } = openedWal;
-  const isIntact = recoveredLog.hardState.term >= snapshotMeta.term && recoveredLog.hardStateIntact;
-  const lostTermReason = `the log has no record of term ${snapshotMeta.term}, which the checkpoint has`;
-  const damage = recoveredLog.damage ?? (isIntact ? undefined : lostTermReason);
-  if (damage !== undefined) await log.quarantine(damage, { hardStateIntact: isIntact });
+  const hasTerm = recoveredLog.hardState.term >= snapshotMeta.term;
+  const isIntact = recoveredLog.damage !== undefined && hasTerm && recoveredLog.hardStateIntact;
+  const missing = hasTerm ? `entry ${snapshotMeta.index}` : `term ${snapshotMeta.term}`;
+  const damage =
+    recoveredLog.damage ?? `the log has no record of ${missing}, which the checkpoint has`;
+  await log.quarantine(damage, { hardStateIntact: isIntact });
   await log.reset(snapshotMeta, checkpoint);
   return {
     ...recoveredLog,
@@ -280,9 +283,9 @@ async function readMeta(
   }
 }
 
-function getLastIndex(recoveredLog: RecoveredLog): number {
-  const lastBatch = recoveredLog.runs.at(-1);
-  return lastBatch === undefined ? recoveredLog.base.index : lastBatch.first + lastBatch.count - 1;
+/** Returns whether the log contains the entry, or starts after it. */
+function coversEntry({ base, runs }: RecoveredLog, { index, term }: SnapshotMeta): boolean {
+  return index <= base.index || runs.find((run) => index < run.first + run.count)?.term === term;
 }
 
 function describeGap(index: number, logStart: SnapshotMeta): string {

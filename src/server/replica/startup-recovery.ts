@@ -47,7 +47,7 @@ interface RecoveredState {
 }
 
 const LOST_VOTE_HINT =
-  'remove this member from the cluster, empty its data directory, and add it as a new one';
+  'remove this member from the cluster, empty its data directory, and add it as a new one; if the other members have no quorum, keep the directory and see `rollcall recover --help`';
 
 /**
  * Recovers a member's state and log from disk. Rejects with CORRUPT if a vote may be lost, in which

@@ -142,7 +142,7 @@ test('a member that may have lost a vote record refuses to start and explains ho
   await cluster.until('the member fails to start', () => sim.failure !== undefined);
   expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
   expect(redact(sim.failure!.message, { n: /\d+/g })).toMatchInlineSnapshot(
-    `"CORRUPT: log segment <n>: no valid frame header at offset <n>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one"`,
+    `"CORRUPT: log segment <n>: no valid frame header at offset <n>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one; if the other members have no quorum, keep the directory and see \`rollcall recover --help\`"`,
   );
   await cluster.write(10);
   expect(cluster.problems).toEqual([]);

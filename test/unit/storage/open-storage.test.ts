@@ -71,22 +71,29 @@ describe('storage', () => {
     expect(opened.stateDamage).toBe(undefined);
   });
 
-  it('the log restarts at the checkpoint when the checkpoint is newer than all log entries', async () => {
+  it.each([
+    ['ends before the checkpoint', 3, 1],
+    ["has another term at the checkpoint's index", 10, 2],
+  ])('a vote counts as lost when the log %s', async (_, count, term) => {
+    const snapshot = { ...createMeta(8).snapshot, term: makeHardState(term).term };
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [makeBatch(1, 3)], hardState: makeHardState(1) });
-    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
+    await log.append({ runs: [makeBatch(1, count)], hardState: makeHardState(term) });
+    await checkpoints.save({ ...createMeta(8), snapshot }, [
+      { puts: [createRow([1])], deletes: [] },
+    ]);
     await first.close();
     for (let start = 0; start < 2; start++) {
       const storage = await openMemory(machine);
       const { recovered, stateDamage } = await storage.openLog();
       expect(recovered).toMatchObject({
-        base: createMeta(8).snapshot,
+        base: snapshot,
         runs: [],
-        damage: undefined,
+        damage: expect.any(String),
+        hardStateIntact: false,
       });
-      expect([recovered.hardState, stateDamage]).toEqual([makeHardState(1), undefined]);
+      expect([recovered.hardState, stateDamage]).toEqual([makeHardState(term), undefined]);
       await storage.close();
     }
   });
