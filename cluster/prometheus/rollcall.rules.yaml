@@ -285,10 +285,10 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "A member's state diverged from the majority"
-          description: The member fenced itself, fetched the state from its peers and rejoined.
+          description: The member fenced itself. It rejoins with the state of its peers, unless the log has forked.
           hurts_users: "Soon: the fault that corrupted its memory or disk may recur."
           act_now: "No: the divergent state is not served."
-          first_step: "Search the logs for the event `member.fenced` to find the member. Test its memory and disk."
+          first_step: "Search the logs for `member.fenced` or `member.forked` to find the member. Keep its data directory."
           runbook: docs/operations/runbook.md#rollcallstatediverged
 
       - alert: RollcallCertificateExpiring

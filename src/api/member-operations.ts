@@ -111,7 +111,7 @@ export const MEMBER_OPERATIONS: MemberOperations<
     requires: 'anyRole',
     handle: (_, { service }) => ({
       members: service.members().map(({ status, reachable, configuredAddress, isVoter: voter }) => {
-        const role = reachable ? status.role : 'unreachable';
+        const role = reachable || status.role === 'fenced' ? status.role : 'unreachable';
         return { ...status, address: status.clientAddress, role, configuredAddress, voter };
       }),
     }),

@@ -65,9 +65,9 @@ export function isFollowingLeader(
   return view.hasQuorum && view.leader === leader;
 }
 
-/** Returns whether another member reports this one as unreachable. */
+/** Returns whether another member reports this one as unreachable or permanently stopped. */
 function isUnreachable({ role }: Pick<MemberSummary, 'role'>): boolean {
-  return role === 'unreachable';
+  return role === 'unreachable' || role === 'fenced';
 }
 
 /** Returns whether a member neither responds itself nor is reachable by the reporting member. */
@@ -224,7 +224,7 @@ export function describeVersion(
 
 /** Describes a member's current role in a word or two. */
 export function describeRole({ member, view }: MemberView): string {
-  if (view === undefined) return isUnreachable(member) ? 'no response' : member.role;
+  if (view === undefined) return member.role === 'unreachable' ? 'no response' : member.role;
   if (member.role === 'learner' && view.leader !== undefined) return `learner of ${view.leader}`;
   if (member.role !== 'follower') return member.role;
   return view.leader === undefined ? 'no leader' : `follows ${view.leader}`;
@@ -247,6 +247,11 @@ export function describeIssue(row: MemberView, reference: ReferenceStatus): stri
 
 export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIssue | undefined {
   const { member } = row;
+  if (member.role === 'fenced')
+    return {
+      message: 'has stopped because the log has forked',
+      hint: 'keep its data directory, and see "Resolve a forked log" in docs/operations/runbook.md',
+    };
   if (isAbsent(row)) return findAbsenceIssue(row, reference);
   if (row.view !== undefined && !isFollowingLeader(row, reference))
     return {

@@ -219,8 +219,9 @@ export interface MemberInfo {
   readonly peerAddress: string;
   readonly httpAddress: string;
   /**
-   * Role of the member: leader, follower, candidate, learner, quarantined (its disk was damaged and
-   * its state is being refetched), or unreachable (no recent contact).
+   * Role of the member: leader, follower, candidate, learner, fenced (stopped after a log fork),
+   * quarantined (its disk was damaged and its state is being refetched), or unreachable (no recent
+   * contact).
    */
   readonly role: string;
   readonly term: number;

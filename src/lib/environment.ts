@@ -115,6 +115,7 @@ export const LOG_EVENTS = {
   'member.fenced': "This member's state differs from the majority's. It refetches the state.",
   'member.forced_exit': 'The member received a second stop signal and exited immediately.',
   'member.restarted': 'The member is restarting in the same process after it was fenced.',
+  'member.forked': 'The leader contradicts committed entries. The member stops and keeps its data.',
   'member.superseded': 'The cluster was recovered without this member, which stops permanently.',
   'overload.ended': 'This member has not been overloaded for 30 seconds.',
   'overload.started': 'This member has been overloaded for five seconds.',

@@ -91,3 +91,8 @@ export function describeFailureTolerance(voters: number, alive: number): string 
     ? 'survives 1 member failure'
     : `survives ${spareVoters} member failures`;
 }
+
+/** Returns whether a role in a member list means that the member is not known to be running. */
+export function isAbsentRole(role: string): boolean {
+  return role === 'unreachable' || role === 'fenced';
+}

@@ -212,9 +212,9 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly time: MemberTime;
   /**
    * The member's Raft role. `quarantined` means that its disk was damaged, and it does not vote
-   * until it has refetched its state.
+   * until it has refetched its state. `fenced` is the last status of a member that found a fork.
    */
-  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'quarantined';
+  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'quarantined' | 'fenced';
   /**
    * True if the member has client connections, and therefore wants to learn of new commits
    * immediately.

@@ -82,6 +82,11 @@ export interface Heartbeat extends RaftMessageHeader {
   readonly type: 'heartbeat';
   /** The leader's commit index, capped at the receiver's match index. */
   readonly commitIndex: Index;
+  /**
+   * The index of the leader's initial no-op, or 0 until that is committed. It reveals a fork even if
+   * the two logs do not overlap.
+   */
+  readonly termStartIndex: Index;
   readonly round: number;
 }
 
@@ -109,6 +114,8 @@ export interface ReadResponse extends RaftMessageHeader {
 export interface InstallSnapshot extends RaftMessageHeader {
   readonly type: 'installSnapshot';
   readonly snapshot: SnapshotMeta;
+  /** As in `Heartbeat`. */
+  readonly termStartIndex: Index;
 }
 
 export interface TimeoutNow extends RaftMessageHeader {

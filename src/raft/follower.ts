@@ -23,7 +23,7 @@ export function stepAppend(state: ConsensusState, append: Append): void {
     rejectAppend(state, append);
     return;
   }
-  if (!mergeBatches(state, append.runs)) return;
+  mergeBatches(state, append.runs);
   const last = append.runs.at(-1);
   const lastCoveredIndex = last === undefined ? append.prevIndex : lastIndexOfBatch(last);
   commitTo(state, asIndex(Math.min(append.commitIndex, lastCoveredIndex)));
@@ -34,7 +34,7 @@ export function stepAppend(state: ConsensusState, append: Append): void {
  * Validates an append with one check per log batch. Configurations are decoded here, so that a
  * malformed one never enters the log.
  */
-function isWellFormed(append: Append): boolean {
+export function isWellFormed(append: Append): boolean {
   let next = append.prevIndex + 1;
   let term = append.prevTerm;
   for (const batch of append.runs) {
@@ -48,21 +48,16 @@ function isWellFormed(append: Append): boolean {
   return Number.isSafeInteger(next);
 }
 
-/**
- * Merges the leader's entries into the log. Returns false if they contradict committed entries;
- * such a leader is faulty and gets no response (R26).
- */
-function mergeBatches(state: ConsensusState, runs: readonly LogBatch[]): boolean {
+/** Merges the leader's entries, which have passed `findContradiction`, into the log. */
+function mergeBatches(state: ConsensusState, runs: readonly LogBatch[]): void {
   const from = state.log.findFirstConflict(runs);
-  if (from === undefined) return true;
-  if (from <= state.commitIndex) return false;
+  if (from === undefined) return;
   assertConfigurationsReadable(runs);
   if (from <= state.log.lastIndex) truncateLog(state, from);
   for (const batch of runs) {
     if (lastIndexOfBatch(batch) >= from)
       appendBatch(state, sliceBatch(batch, from, lastIndexOfBatch(batch)));
   }
-  return true;
 }
 
 /**

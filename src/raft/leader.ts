@@ -4,7 +4,7 @@
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../model/id-types.js';
+import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../model/id-types.js';
 import { quorumSize } from '../model/membership.js';
 import type { Configuration, EntryBatch, LogBatch } from '../model/raft-log.js';
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from '../model/raft-messages.js';
@@ -506,7 +506,19 @@ function sendInstallSnapshot(state: ConsensusState, peer: Peer): void {
   const { log, configurations, self: from, term, outbox } = state;
   peer.progress.becomeSnapshot();
   const snapshot = { ...log.trimmed, configuration: configurations.base };
-  outbox.send({ type: 'installSnapshot', from, to: peer.id, term, snapshot });
+  outbox.send({
+    type: 'installSnapshot',
+    from,
+    to: peer.id,
+    term,
+    snapshot,
+    termStartIndex: getTermStartIndex(state),
+  });
+}
+
+function getTermStartIndex(state: ConsensusState): Index {
+  const { phase } = state;
+  return phase.role === 'leader' && isReady(state, phase) ? phase.firstIndex : NO_INDEX;
 }
 
 /**
@@ -527,6 +539,7 @@ function sendHeartbeats(state: ConsensusState, leader: Leader): void {
       to: id,
       term,
       commitIndex,
+      termStartIndex: getTermStartIndex(state),
       round: leader.reads.latestRound,
     });
   }

@@ -35,6 +35,7 @@ import {
   stepInstallSnapshot,
   stepReadResponse,
 } from './follower.js';
+import { findContradiction } from './fork-detection.js';
 import {
   advance,
   type ConfigurationProposalResult,
@@ -110,6 +111,11 @@ export class Raft {
     return this.#state.unstable.durableIndex;
   }
 
+  /** The proof that the log has forked, if there is one. The driver must then stop the member. */
+  get forkReason(): string | undefined {
+    return this.#state.forkReason;
+  }
+
   get trimmedIndex(): Index {
     return this.#state.log.trimmed.index;
   }
@@ -182,6 +188,7 @@ export class Raft {
   /** Processes a message from the network. Misaddressed and nonsensical messages are ignored. */
   step(message: RaftMessage): void {
     const state = this.#state;
+    if (state.forkReason !== undefined) return;
     if (message.to !== state.self || message.from === state.self) return;
     if (message.term > state.term + RAFT_TERM_JUMP_MAX) return;
     if (message.type === 'voteRequest') {
@@ -195,7 +202,9 @@ export class Raft {
       respondToStaleLeader(state, message);
       return;
     }
-    stepInCurrentTerm(state, message);
+    const contradiction = findContradiction(state, message);
+    if (contradiction === undefined) stepInCurrentTerm(state, message);
+    else if (contradiction.isFork) state.forkReason = contradiction.reason;
   }
 
   /**

@@ -138,6 +138,8 @@ export interface ConsensusState {
   ignoredRequest: VoteRequest | undefined;
   /** The snapshot that is being fetched. Appends are ignored until it is installed. */
   installing: SnapshotInstallRequest | undefined;
+  /** The proof that the log has forked. No message is processed once it is set. */
+  forkReason: string | undefined;
 }
 
 export function createState(options: RaftOptions): ConsensusState {
@@ -171,6 +173,7 @@ export function createState(options: RaftOptions): ConsensusState {
     fastCampaignTerm: undefined,
     ignoredRequest: undefined,
     installing: undefined,
+    forkReason: undefined,
   };
   assert(log.lastTerm <= state.term, 'no log entry may have a term above the current term');
   resetElectionTimer(state);

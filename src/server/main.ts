@@ -477,7 +477,6 @@ async function assemble(
     pushed: (ms) => metrics.pushLag(ms / 1000),
     ticked: metrics.eventLoopLag,
     idleMs: config.idleMs,
-    recordEpochSuperseded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
 }
 

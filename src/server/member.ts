@@ -15,6 +15,7 @@ import type { PeerMessage, RememberedProgress } from '../model/peer-messages.js'
 import type { Configuration } from '../model/raft-log.js';
 import type { CallerCounts } from '../model/subscribers.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../raft/raft.js';
+import type { Identity } from '../storage/member-identity.js';
 import type { MemberStorage } from '../storage/open-storage.js';
 import type { LogStore } from '../storage/wal.js';
 import type { CheckpointRequest, Transport, TransportHandler } from '../transport/transport.js';
@@ -30,6 +31,7 @@ import { watchLogDisk } from './disk/log-disk-monitor.js';
 import {
   describeDigestMismatch,
   detectLostWrites,
+  forkError,
   recordFencing,
 } from './integrity/divergence-detection.js';
 import type {
@@ -68,17 +70,16 @@ interface MemberDeps {
   readonly connections: ConnectionLimiter;
   /** Free space monitor. Omitted if the member has no disk. */
   readonly diskSpace?: Pick<DiskSpace, 'usage'>;
-  /**
-   * Records on disk that this member's cluster was replaced by a recovered or restored one (a later
-   * cluster epoch), so that it never serves the old data after a restart. Omitted if the member
-   * cannot restart.
-   */
-  readonly recordEpochSuperseded?: (laterEpoch: ClusterEpoch) => Promise<unknown>;
+  /** Durably changes the identity, for the next start. Omitted if the member cannot restart. */
+  readonly updateIdentity?: (changes: Partial<Identity>) => Promise<unknown>;
   /** Called whenever ticks are run, with the time by which they were later than planned. */
   readonly ticked?: (lateMs: number) => void;
 }
 
 const REMOVAL_GRACE_MS = 300;
+/** A member repeats its last status after a fork, because its links may still be connecting. */
+const FORK_NOTICES = 5;
+const FORK_NOTICE_INTERVAL_MS = 200;
 /**
  * A log write that takes longer than this many minimum election timeouts makes the member give up
  * leadership, if a quorum has faster disks.
@@ -314,11 +315,11 @@ export class Member implements Service, TransportHandler {
    */
   onSuperseded(laterEpoch: ClusterEpoch): void {
     if (this.#isStopped) return;
-    const { clusterEpoch, recordEpochSuperseded, logger } = this.#deps;
+    const { clusterEpoch, updateIdentity, logger } = this.#deps;
     const error = epochSupersededError(clusterEpoch, laterEpoch);
     logger.error({ event: 'member.superseded', by: laterEpoch.generation }, error.message);
     this.stop();
-    const recorded = recordEpochSuperseded?.(laterEpoch) ?? Promise.resolve();
+    const recorded = updateIdentity?.({ endedBy: laterEpoch }) ?? Promise.resolve();
     recorded.then(() => this.#fail(error), this.#fail);
   }
 
@@ -391,6 +392,8 @@ export class Member implements Service, TransportHandler {
     this.#ticks.catchUp();
     this.#isStepScheduled = false;
     this.#runOrStop(() => {
+      const { forkReason } = this.core.raft;
+      if (forkReason !== undefined) return void this.#stopAfterFork(forkReason).catch(this.#fail);
       this.#perform(this.core.settle());
       const applyEffects = this.#isStopped ? undefined : this.core.apply();
       if (applyEffects !== undefined) this.#perform(applyEffects);
@@ -501,6 +504,24 @@ export class Member implements Service, TransportHandler {
   }
 
   /**
+   * Stops the member permanently, with its data in place, because only an operator can choose between
+   * two histories. It notifies its peers, which report the fork in their metrics and member lists.
+   */
+  async #stopAfterFork(forkReason: string): Promise<void> {
+    const { logger, updateIdentity, transport, clock } = this.#deps;
+    const error = forkError(forkReason);
+    logger.error({ event: 'member.forked' }, error.message);
+    this.stop();
+    await updateIdentity?.({ forkReason });
+    const status = { ...this.core.status(), role: 'fenced', hasQuorum: false } as const;
+    for (let i = 0; i < FORK_NOTICES; i++) {
+      for (const id of this.core.peers.others) transport.send(id, [status]);
+      await sleep(clock, FORK_NOTICE_INTERVAL_MS);
+    }
+    this.#fail(error);
+  }
+
+  /**
    * Disconnects removed members. Runs after messages are sent, because a member that requested its
    * own removal is waiting for the response.
    */
@@ -540,9 +561,9 @@ export class Member implements Service, TransportHandler {
 
 interface AssembleMemberOptions
   extends Omit<CoreOptions, 'raft' | 'tree' | 'appliedAt' | 'quarantine' | 'clock' | 'wake'>,
-    Omit<MemberDeps, 'log' | 'checkpointer' | 'installer' | 'connections'> {
+    Omit<MemberDeps, 'log' | 'checkpointer' | 'installer' | 'connections' | 'updateIdentity'> {
   /** The member's storage, with the log not opened yet. */
-  readonly storage: Pick<MemberStorage, 'openLog' | 'startOver'>;
+  readonly storage: Pick<MemberStorage, 'openLog' | 'startOver' | 'identity' | 'writeIdentity'>;
   readonly random: Random;
   readonly raftLimits?: RaftLimits;
   /** The client connection limiter. May be omitted if no protocol server runs. */
@@ -560,6 +581,9 @@ export interface AssembledMember {
  * it, and starts Raft. Rejects with CORRUPT if the stored data is unusable.
  */
 export async function assembleMember(options: AssembleMemberOptions): Promise<AssembledMember> {
+  const { storage } = options;
+  if (storage.identity?.forkReason !== undefined) throw forkError(storage.identity.forkReason);
+  const updateIdentity = (changes: Partial<Identity>) => storage.writeIdentity({ ...storage.identity!, ...changes });
   const { log, recovered, checkpoints: store, state, quarantine } = await recoverMember(options);
   const { meta, time, tree } = state;
   const checkpointer = new Checkpointer({ ...options, log, store, loaded: meta });
@@ -574,6 +598,6 @@ export async function assembleMember(options: AssembleMemberOptions): Promise<As
   };
   const core = { ...options, raft, tree, appliedAt: { ...meta, time }, quarantine };
   const connections = options.connections ?? new ConnectionLimiter();
-  const member = new Member(core, { ...options, log, checkpointer, installer, connections });
+  const member = new Member(core, { ...options, log, checkpointer, installer, connections, updateIdentity });
   return { member, checkpointer, installer };
 }

@@ -79,6 +79,8 @@ export class Peers {
    * address changes.
    */
   #lastLinkedConfig: Configuration | undefined;
+  /** Number of times that a peer reported that it has stopped because the log has forked. */
+  fencings = 0;
 
   /** `ownAddress` returns the peer address that this member advertises. */
   constructor(self: MemberId, raft: RaftView, ownAddress: () => string) {
@@ -181,6 +183,7 @@ export class Peers {
     // A status from an earlier connection can arrive after a newer one.
     const previousTime = previousStatus?.status.time;
     if (previousTime?.boot === status.time.boot && previousTime.ms > status.time.ms) return;
+    if (status.role === 'fenced' && previousStatus?.status.role !== 'fenced') this.fencings++;
     if (previousStatus === undefined) this.#pruneUnconfigured();
     const wasDiscovered = this.#discoveredAddresses.delete(from);
     if (wasDiscovered || previousStatus?.status.peerAddress !== status.peerAddress)

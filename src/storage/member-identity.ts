@@ -44,6 +44,8 @@ export interface Identity {
    * recovery. The member then refuses to serve its outdated data.
    */
   readonly endedBy?: ClusterEpoch | undefined;
+  /** Set if the member found that the log has forked. It then refuses to start, to keep its data. */
+  readonly forkReason?: string | undefined;
   /** The HOST:PORT at which peers reached this member during its last boot. */
   readonly peerAddress?: string | undefined;
 }
@@ -80,7 +82,7 @@ export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
 
 export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { memberId, clusterEpoch, initialConfiguration, version = FIRST_VERSION } = identity;
-  const { boot, name, peerAddress } = identity;
+  const { boot, name, peerAddress, forkReason } = identity;
   const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
   const { clusterId, generation, nonce } = clusterEpoch ?? {};
   // In the file, the cluster epoch's nonce is stored under the key `mark`, and the initial
@@ -95,6 +97,7 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     founders: initialConfiguration,
     name,
     endedBy,
+    forkReason,
     peerAddress,
   });
 }
@@ -133,6 +136,7 @@ function parseIdentity(value: unknown): Identity | undefined {
     initialConfiguration.voters.find(({ id }) => id === memberId)?.name;
   const peerAddress = getStringField(value, 'peerAddress');
   const endedBy = parseEpochToken(getStringField(value, 'endedBy') ?? '');
+  const forkReason = getStringField(value, 'forkReason');
   const member = {
     memberId: asMemberId(memberId),
     initialConfiguration,
@@ -141,6 +145,7 @@ function parseIdentity(value: unknown): Identity | undefined {
     name,
     ...(peerAddress === undefined ? {} : { peerAddress }),
     ...(endedBy && { endedBy }),
+    ...(forkReason && { forkReason }),
   };
   if (clusterId === undefined) return { ...member, clusterEpoch: undefined };
   const generation = getCountField(value, 'generation');

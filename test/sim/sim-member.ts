@@ -368,12 +368,14 @@ export class SimMember {
     });
   }
 
-  #decorateStorage(storage: MemberStorage): Pick<MemberStorage, 'openLog' | 'startOver'> {
+  #decorateStorage(storage: MemberStorage) {
     const decorate = (opened: OpenedLog) =>
       this.#decorators.reduce((log, decorator) => decorator.log?.(log, this) ?? log, opened);
     return {
+      identity: storage.identity,
+      writeIdentity: storage.writeIdentity.bind(storage),
       openLog: async () => decorate(await storage.openLog()),
-      startOver: async (reason) => decorate(await storage.startOver(reason)),
+      startOver: async (reason: string) => decorate(await storage.startOver(reason)),
     };
   }
 

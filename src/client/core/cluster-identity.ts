@@ -10,6 +10,7 @@ import type { MemberInfo } from '../../gen/index.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { type ClusterEpoch, formatEpochToken, isSameEpoch } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { isAbsentRole } from '../../model/membership.js';
 import { services } from '../../rpc/service-definitions.js';
 import type { ClientLogger } from '../types.js';
 import type { Channel } from './channel.js';
@@ -134,8 +135,6 @@ const MEMBERS_TO_COMPARE = 2;
  * for this long even if one of the endpoints stops responding, because it may only be slow.
  */
 const MISMATCH_RETENTION_MS = 10_000;
-/** Role reported for a member that the responding member has had no recent contact with. */
-const UNREACHABLE = 'unreachable';
 
 /** A finding that the configured endpoints belong to different clusters. */
 interface ClusterMismatch {
@@ -233,7 +232,7 @@ export class EndpointClusterCheck {
   get #isConclusive(): boolean {
     if (this.#epochsByEndpoint.size >= MEMBERS_TO_COMPARE) return true;
     const reachableAddresses = new Set(
-      this.#members.map(({ address, role }) => role !== UNREACHABLE && address),
+      this.#members.map(({ address, role }) => !isAbsentRole(role) && address),
     );
     return this.#deps.endpoints.all.every((endpoint) => reachableAddresses.has(endpoint));
   }

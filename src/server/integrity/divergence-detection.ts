@@ -8,6 +8,7 @@
 
 import { assert } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
 import type { MemberId, Revision } from '../../model/id-types.js';
 import { quorumSize } from '../../model/membership.js';
 import type { DigestReport, RememberedProgress } from '../../model/peer-messages.js';
@@ -394,6 +395,15 @@ export async function recordFencing(log: LogStore, reason: string): Promise<Fenc
   await log.close();
   await log.quarantine(reason, { hardStateIntact: true, startsOver: true });
   return new Fenced(reason);
+}
+
+/** Returns the error with which a member stops, and refuses to start, after it found a fork. */
+export function forkError(reason: string): RollcallError {
+  return new RollcallError(
+    'CORRUPT',
+    `the log has forked: ${reason}; keep this data directory, which may hold the only copy of acknowledged writes, ` +
+      'and see "Resolve a forked log" in docs/operations/runbook.md',
+  );
 }
 
 export class FencingLimit {

@@ -156,7 +156,7 @@ const COUNTERS: UnlabelledMetrics = {
     (r) => r.stats.agreements,
   ],
   digest_mismatches_total: [
-    "State digest comparisons in which some member's state differed.",
+    "State digest comparisons in which some member's state differed, and forks that peers reported.",
     (r) => r.stats.mismatches,
   ],
   connections_opened_total: ['Client connections accepted.', (r) => r.connections.opened],

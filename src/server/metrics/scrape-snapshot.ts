@@ -112,6 +112,7 @@ function readCoreStats({
   leading,
   integrity,
   overload,
+  peers,
 }: CoreComponents) {
   const { connections, reads, watches } = clients;
   const { agreements, mismatches } = integrity.stats;
@@ -131,7 +132,7 @@ function readCoreStats({
     postponedMs: leading.postponedMs,
     shedHandshakes: clients.handshakes.shedCount,
     agreements,
-    mismatches,
+    mismatches: mismatches + peers.fencings,
   };
 }
 

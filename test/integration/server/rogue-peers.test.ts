@@ -131,7 +131,13 @@ function buildBogusMessages(from: string, to: string, term: number): PeerMessage
     ...batch,
   };
   const messages: RaftMessage[] = [
-    { ...envelope, type: 'heartbeat', commitIndex: hugeIndex, round: 2 ** 40 },
+    {
+      ...envelope,
+      type: 'heartbeat',
+      commitIndex: hugeIndex,
+      termStartIndex: hugeIndex,
+      round: 2 ** 40,
+    },
     { ...envelope, type: 'heartbeatResponse', round: 2 ** 40 },
     {
       ...envelope,

@@ -146,11 +146,20 @@ export function anyRaftMessage(): fc.Arbitrary<RaftMessage> {
       round,
     }),
     fc.record({ ...envelope('commit'), index: anyIndex(), indexTerm: anyTerm() }),
-    fc.record({ ...envelope('heartbeat'), commitIndex: anyIndex(), round }),
+    fc.record({
+      ...envelope('heartbeat'),
+      termStartIndex: anyIndex(),
+      commitIndex: anyIndex(),
+      round,
+    }),
     fc.record({ ...envelope('heartbeatResponse'), round }),
     fc.record({ ...envelope('readRequest'), id: fc.nat() }),
     fc.record({ ...envelope('readResponse'), id: fc.nat(), index: anyIndex() }),
-    fc.record({ ...envelope('installSnapshot'), snapshot: anySnapshot() }),
+    fc.record({
+      ...envelope('installSnapshot'),
+      termStartIndex: anyIndex(),
+      snapshot: anySnapshot(),
+    }),
     fc.record(envelope('timeoutNow')),
   );
 }

@@ -109,6 +109,7 @@ export function heartbeat(from: MemberId, to: MemberId, round = 1): PeerMessage 
     type: 'raft',
     message: {
       type: 'heartbeat',
+      termStartIndex: asIndex(0),
       from,
       to,
       term: asTerm(1),

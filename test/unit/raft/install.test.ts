@@ -51,9 +51,9 @@ describe('a configuration that only a newer build can read', () => {
   it('a snapshot with a configuration from a newer build stops the member before it is fetched', () => {
     const { raft } = createClusterWithEntries().get('b');
     const snapshot = { index: asIndex(9), term: asTerm(2), configuration };
-    expect(() => raft.step({ type: 'installSnapshot', ...envelope, snapshot })).toThrow(
-      'NEWER_VERSION',
-    );
+    expect(() =>
+      raft.step({ type: 'installSnapshot', ...envelope, snapshot, termStartIndex: snapshot.index }),
+    ).toThrow('NEWER_VERSION');
   });
 });
 

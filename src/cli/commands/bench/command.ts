@@ -6,6 +6,7 @@
 import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
 import { count, describeSize } from '../../../format/units.js';
+import { isAbsentRole } from '../../../model/membership.js';
 import { readSystemLimit } from '../../../server/diagnostics/process-limits.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
@@ -313,7 +314,7 @@ async function withBench(
 ): Promise<void> {
   checkLimits(scenario);
   await withClient(command, async (client) => {
-    const members = (await client.members()).filter(({ role }) => role !== 'unreachable');
+    const members = (await client.members()).filter(({ role }) => !isAbsentRole(role));
     const pool = new WorkerPool({ endpoints: members.map(({ address }) => address), scenario });
     const doneController = new AbortController();
     try {

@@ -22,7 +22,7 @@ import {
 import { asSentence } from '../../../format/sentence-case.js';
 import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { NO_SESSION } from '../../../model/id-types.js';
-import { quorumSize } from '../../../model/membership.js';
+import { isAbsentRole, quorumSize } from '../../../model/membership.js';
 import type { ClusterView, HealthIssue, MemberRow } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
@@ -40,7 +40,7 @@ export async function getClusterStatus(source: ViewDataSource): Promise<ClusterS
   const reportedBy = localStatus.name;
   const members = memberList.members.map((member): MemberView => {
     // Ignore a cached status if the member has become unreachable since.
-    const isReachable = member.role !== 'unreachable';
+    const isReachable = !isAbsentRole(member.role);
     const view = isReachable ? views.find(({ name }) => name === member.name) : undefined;
     return {
       member,

@@ -74,6 +74,7 @@ const MESSAGE_BUILDERS: Partial<Record<RaftMessage['type'], (fields: Fields) => 
   heartbeat: (f) => ({
     type: 'heartbeat',
     ...f.address,
+    termStartIndex: asIndex(f.number('start')),
     commitIndex: asIndex(f.number('commit')),
     round: f.number('round'),
   }),
@@ -102,6 +103,7 @@ const MESSAGE_BUILDERS: Partial<Record<RaftMessage['type'], (fields: Fields) => 
   installSnapshot: (f) => ({
     type: 'installSnapshot',
     ...f.address,
+    termStartIndex: asIndex(f.number('start')),
     snapshot: { ...f.position('snapshot'), configuration: createConfiguration(['a', 'b', 'c']) },
   }),
 };
