@@ -264,6 +264,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   sessionReportReply: { number: COUNT, term: COUNT, committed: COUNT, refused: listOf(COUNT) },
   status: {
     time: MEMBER_TIME,
+    wallMs: COUNT,
     id: TEXT,
     name: TEXT,
     role: oneOf('leader', 'follower', 'candidate', 'learner', 'quarantined', 'fenced'),

@@ -154,13 +154,15 @@ export interface CheckHeartbeatsReply {
  * numbers than this in a second.
  */
 const NUMBERS_PER_BOOT = 2 ** 22;
+/** Message numbers wrap around after this many boot numbers (34 years), to stay safe integers. */
+const BOOTS_PER_CYCLE = 2 ** 30;
 
 /**
  * Returns the number at which a member starts numbering its messages in the given boot. A response
  * meant for an earlier boot may still be in flight and must not match a new request.
  */
 export function firstMessageNumber(boot: number): number {
-  return boot * NUMBERS_PER_BOOT;
+  return (boot % BOOTS_PER_CYCLE) * NUMBERS_PER_BOOT;
 }
 
 /** The properties of a member that stay constant while it runs. */
@@ -210,6 +212,8 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly type: 'status';
   /** The member's clock, in which its peers express the deadlines of their requests to it. */
   readonly time: MemberTime;
+  /** The member's wall clock in Unix milliseconds, against which a leader checks its own. */
+  readonly wallMs: number;
   /**
    * The member's Raft role. `quarantined` means that its disk was damaged, and it does not vote
    * until it has refetched its state. `fenced` is the last status of a member that found a fork.

@@ -114,6 +114,18 @@ export class Core {
     return this.parts.clients.reports.isConfirmed(this.#nowMs);
   }
 
+  /**
+   * Returns this member's boot number in the state if that is above the current one, in which case
+   * its writes are dropped as outdated. It waits for the latest state, which may have a higher one.
+   */
+  findLaterBoot(): number | undefined {
+    const { self, boot } = this.#options;
+    const recordedBoot = this.tree.originBoot(self);
+    if (recordedBoot <= boot || this.raft.leader === undefined) return undefined;
+    const { commitIndex } = this.peers.statuses.get(this.raft.leader)?.status ?? this.raft;
+    return this.tree.revision >= commitIndex ? recordedBoot : undefined;
+  }
+
   get #nowMs(): number {
     return this.#options.clock.nowMs();
   }
@@ -125,6 +137,7 @@ export class Core {
       ...describeSelf(),
       type: 'status',
       time: this.parts.clocks.now(),
+      wallMs: Math.max(0, Math.floor(this.#options.clock.wallMs())),
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
       ...this.parts.disks.own,
       hasClients: this.parts.clients.connections.size > 0,
@@ -564,7 +577,8 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const baseParts = createBaseParts(options, core);
   const { state, raft, peers, outgoing, changes, writeAdmission, rounds, proposals, recent } =
     baseParts;
-  const timestamps = new MonotonicTimestamps(clock, () => applier.time);
+  const logClock = { nowMs: () => clock.nowMs(), wallMs: () => baseParts.clocks.wallMs() };
+  const timestamps = new MonotonicTimestamps(logClock, () => applier.time);
   const stampMs = (): number => timestamps.next();
   const append = proposals.instrument((batch) => raft.propose(batch, stampMs()) !== undefined);
   const log: LeaderLog = {

@@ -31,6 +31,7 @@ import { watchLogDisk } from './disk/log-disk-monitor.js';
 import {
   describeDigestMismatch,
   detectLostWrites,
+  Fenced,
   forkError,
   recordFencing,
 } from './integrity/divergence-detection.js';
@@ -394,6 +395,8 @@ export class Member implements Service, TransportHandler {
     this.#runOrStop(() => {
       const { forkReason } = this.core.raft;
       if (forkReason !== undefined) return void this.#stopAfterFork(forkReason).catch(this.#fail);
+      const laterBoot = this.core.findLaterBoot();
+      if (laterBoot !== undefined) return void this.#restartAfterBoot(laterBoot).catch(this.#fail);
       this.#perform(this.core.settle());
       const applyEffects = this.#isStopped ? undefined : this.core.apply();
       if (applyEffects !== undefined) this.#perform(applyEffects);
@@ -503,6 +506,18 @@ export class Member implements Service, TransportHandler {
     recordFencing(this.#deps.log, reason).then(this.#fail, this.#fail);
   }
 
+  /** Restarts the member in quarantine, with a boot number above one that its disk has lost. */
+  async #restartAfterBoot(boot: number): Promise<void> {
+    const { logger, log, updateIdentity } = this.#deps;
+    const reason = `its data directory is an old copy: it has no record of boot ${boot}`;
+    logger.error({ event: 'member.fenced' }, `fenced: ${reason}`);
+    this.stop();
+    await log.close();
+    await log.quarantine(reason, { hardStateIntact: true });
+    await updateIdentity?.({ boot });
+    this.#fail(new Fenced(reason));
+  }
+
   /**
    * Stops the member permanently, with its data in place, because only an operator can choose between
    * two histories. It notifies its peers, which report the fork in their metrics and member lists.
@@ -583,7 +598,8 @@ export interface AssembledMember {
 export async function assembleMember(options: AssembleMemberOptions): Promise<AssembledMember> {
   const { storage } = options;
   if (storage.identity?.forkReason !== undefined) throw forkError(storage.identity.forkReason);
-  const updateIdentity = (changes: Partial<Identity>) => storage.writeIdentity({ ...storage.identity!, ...changes });
+  const updateIdentity = (changes: Partial<Identity>) =>
+    storage.writeIdentity({ ...storage.identity!, ...changes });
   const { log, recovered, checkpoints: store, state, quarantine } = await recoverMember(options);
   const { meta, time, tree } = state;
   const checkpointer = new Checkpointer({ ...options, log, store, loaded: meta });
@@ -598,6 +614,13 @@ export async function assembleMember(options: AssembleMemberOptions): Promise<As
   };
   const core = { ...options, raft, tree, appliedAt: { ...meta, time }, quarantine };
   const connections = options.connections ?? new ConnectionLimiter();
-  const member = new Member(core, { ...options, log, checkpointer, installer, connections, updateIdentity });
+  const member = new Member(core, {
+    ...options,
+    log,
+    checkpointer,
+    installer,
+    connections,
+    updateIdentity,
+  });
   return { member, checkpointer, installer };
 }

@@ -290,6 +290,7 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
   return {
     type: 'status',
     time: { boot: 0, ms: 0 },
+    wallMs: 0,
     id,
     name,
     peerAddress,

@@ -6,7 +6,7 @@
  * copy of the directory does not know how many times the member has started since.
  */
 
-import type { Disk, Random } from '../lib/environment.js';
+import type { Clock, Disk, Random } from '../lib/environment.js';
 import {
   type ClusterEpoch,
   epochFromParts,
@@ -107,6 +107,12 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
  * A recent date keeps them small: the varint in each log entry takes four bytes until 2031.
  */
 const BOOT_CLOCK_ORIGIN_MS = Date.UTC(2023, 0);
+/**
+ * If the boot number is further ahead of the clock than this, a clock is or was wrong. It then takes
+ * a random step, so that an old copy of the directory is unlikely to repeat a number.
+ */
+const BOOT_LEAD_MAX = 60;
+const BOOT_STEP_MAX = 2 ** 20;
 
 /**
  * Increases the boot number for a new start of this member. The new identity is durable when the
@@ -115,10 +121,12 @@ const BOOT_CLOCK_ORIGIN_MS = Date.UTC(2023, 0);
 export async function advanceBootNumber(
   disk: Disk,
   identity: Identity,
-  nowMs = 0,
+  { clock, random }: { readonly clock?: Clock; readonly random?: Random } = {},
 ): Promise<Identity> {
-  const clockBasedBoot = Math.floor((nowMs - BOOT_CLOCK_ORIGIN_MS) / 1000);
-  const updatedIdentity = { ...identity, boot: Math.max(identity.boot + 1, clockBasedBoot) };
+  const clockBasedBoot = Math.floor(((clock?.wallMs() ?? 0) - BOOT_CLOCK_ORIGIN_MS) / 1000);
+  const isClockBehind = clock !== undefined && identity.boot > clockBasedBoot + BOOT_LEAD_MAX;
+  const step = 1 + (isClockBehind ? (random?.below(BOOT_STEP_MAX) ?? 0) : 0);
+  const updatedIdentity = { ...identity, boot: Math.max(identity.boot + step, clockBasedBoot) };
   await writeIdentity(disk, updatedIdentity);
   return updatedIdentity;
 }

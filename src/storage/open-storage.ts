@@ -113,9 +113,8 @@ export class MemberStorage {
     release: () => Promise<void>,
   ): Promise<MemberStorage> {
     const storedIdentity = await readIdentity(options.disk);
-    const nowMs = options.clock?.wallMs();
     const identity =
-      storedIdentity && (await advanceBootNumber(options.disk, storedIdentity, nowMs));
+      storedIdentity && (await advanceBootNumber(options.disk, storedIdentity, options));
     return new MemberStorage(options, release, identity);
   }
 

@@ -388,7 +388,7 @@ export class SimMember {
 
   async #openStorage(options: Pick<MemoryStorageOptions, 'timer'>): Promise<MemberStorage> {
     const { initialMembers, id, tuning } = this.#options;
-    const [disk, databases, { world }] = [this.#disk, this.#states, this.#options];
+    const [disk, databases] = [this.#disk, this.#states];
     const sizes = this.#options.storage ?? STORAGE_SIZES;
     const storageOptions = {
       ...options,
@@ -396,7 +396,7 @@ export class SimMember {
       disk,
       databases,
       random: this.#random,
-      clock: world,
+      clock: this.clock,
     };
     const storage = await openMemoryStorage(storageOptions);
     const configuration = { voters: initialMembers, learners: [] };

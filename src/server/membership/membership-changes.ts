@@ -194,8 +194,8 @@ export class MemberChanges {
   }
 
   #propose(nextConfiguration: Configuration): ConfigurationProposalResult {
-    const { raft, clock } = this.#deps;
-    return raft.proposeConfiguration(nextConfiguration, clock.wallMs());
+    const { raft, clocks } = this.#deps;
+    return raft.proposeConfiguration(nextConfiguration, clocks.wallMs());
   }
 
   /** Returns the response for a pending change, or undefined while it is undecided. */

@@ -12,9 +12,12 @@ import type { Peers } from '../peers.js';
 interface MemberClocksDeps {
   readonly self: MemberId;
   readonly boot: number;
-  readonly clock: Pick<Clock, 'nowMs'>;
-  readonly peers: Pick<Peers, 'statuses'>;
+  readonly clock: Clock;
+  readonly peers: Pick<Peers, 'statuses' | 'isConfigured'>;
 }
+
+/** A wall clock that is this far ahead of those of all peers is taken to be wrong. */
+const WALL_CLOCK_LEAD_MS_MAX = 60_000;
 
 export class MemberClocks {
   readonly #deps: MemberClocksDeps;
@@ -36,6 +39,20 @@ export class MemberClocks {
     const { boot, ms } = received.status.time;
     const estimateMs = ms + Math.floor(clock.nowMs() - received.atMs);
     return { boot, ms: Math.min(estimateMs, Number.MAX_SAFE_INTEGER) };
+  }
+
+  /**
+   * Returns the wall time for log entries: this member's, unless it is far ahead of that of every
+   * peer. Timestamps never decrease, so a single one from the future would affect all later entries.
+   */
+  wallMs(): number {
+    const { clock, peers } = this.#deps;
+    const ownMs = clock.wallMs();
+    let latestMs: number | undefined;
+    for (const { status, atMs } of peers.statuses.values())
+      if (peers.isConfigured(status.id))
+        latestMs = Math.max(latestMs ?? 0, status.wallMs + clock.nowMs() - atMs);
+    return latestMs !== undefined && ownMs > latestMs + WALL_CLOCK_LEAD_MS_MAX ? latestMs : ownMs;
   }
 
   /** Returns the time since a reading of this member's clock, or undefined for another boot. */

@@ -127,6 +127,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       disk: fc.constantFrom('ok', 'stalled' as const),
       diskWaitMs: anyNumber(),
       diskLatencyMs: anyNumber(),
+      wallMs: anyNumber(),
       hasClients: fc.boolean(),
       sessionStreams: fc.nat(),
       isOverloaded: fc.boolean(),

@@ -40,6 +40,7 @@ function makeStatus(id: typeof B, overrides: Partial<MemberStatus>): MemberStatu
     callCounts: [],
     diskWaitMs: 0,
     diskLatencyMs: 0,
+    wallMs: 0,
     time: { boot: 1, ms: 0 },
   } as const;
   return { type: 'status', id: id!, ...counters, ...addresses, ...otherFields, ...overrides };

@@ -48,7 +48,7 @@ function setUp() {
       getAdvertisedAddress: () => undefined,
     },
     state: {},
-    clocks: { elapsedSince: () => -1 },
+    clocks: { elapsedSince: () => -1, wallMs: () => 0 },
     clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
     status: () => ({ name: 'r1', peerAddress: 'r1:1' }),
     outgoing: {

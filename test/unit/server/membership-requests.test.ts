@@ -56,7 +56,7 @@ test.each<[string, MembershipRequest, boolean]>([
 test("a membership request fails with BEHIND, not with a version error, while the leader's status is still unknown", () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
-  const clock = { nowMs: () => 0 };
+  const clock = { nowMs: () => 0, wallMs: () => 0 };
   const clocks = new MemberClocks({ ...self, clock, peers });
   const deps = { raft, peers, clock, clocks } as unknown as MembershipRequestsDeps;
   const codes: (string | undefined)[] = [];

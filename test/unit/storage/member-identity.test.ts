@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
+import { firstMessageNumber } from '../../../src/model/peer-messages.js';
 import { readStoredJson, writeStoredJson } from '../../../src/storage/checksummed-json-file.js';
 import {
   advanceBootNumber,
@@ -87,4 +88,10 @@ describe('the member identity file', () => {
     expect(boots.length).toBeGreaterThan(5);
     expect(boots).toEqual([...new Set(boots)].sort((a, b) => a - b));
   });
+});
+
+it('message numbers remain safe integers after a start in the year 2100', async () => {
+  const clock = { nowMs: () => 0, wallMs: () => Date.UTC(2100, 0) };
+  const { boot } = await advanceBootNumber(new MemoryDisk(), IDENTITY, { clock });
+  expect(Number.isSafeInteger(firstMessageNumber(boot) + 2 ** 50)).toBe(true);
 });
