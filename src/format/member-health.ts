@@ -5,7 +5,7 @@
  */
 import type { MemberStatusView, MemberSummary } from '../client/index.js';
 import { EXPIRY_WARNING_MS } from '../model/access.js';
-import { describeFailureTolerance, quorumSize } from '../model/membership.js';
+import { describeFailureTolerance, isAbsentRole, quorumSize } from '../model/membership.js';
 import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
 
 /**
@@ -67,7 +67,7 @@ export function isFollowingLeader(
 
 /** Returns whether another member reports this one as unreachable or permanently stopped. */
 function isUnreachable({ role }: Pick<MemberSummary, 'role'>): boolean {
-  return role === 'unreachable' || role === 'fenced';
+  return isAbsentRole(role);
 }
 
 /** Returns whether a member neither responds itself nor is reachable by the reporting member. */
@@ -96,7 +96,9 @@ export function getApplyLag(
 ): number | undefined {
   if (isAbsent(row)) return undefined;
   const highestCommitIndex = Math.max(
-    ...memberViews.map(({ member, view }) => (view ?? member).commitIndex),
+    ...memberViews
+      .filter(({ member }) => member.role !== 'fenced')
+      .map(({ member, view }) => (view ?? member).commitIndex),
   );
   return Math.max(0, highestCommitIndex - (row.view ?? row.member).appliedIndex);
 }
@@ -266,6 +268,24 @@ export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIs
 }
 
 /**
+ * Returns an issue if so many voters are in quarantine that the others cannot elect a leader. Only a
+ * leader can end a quarantine, so waiting does not help.
+ */
+export function findQuorumDamage(
+  reference: ReferenceStatus,
+  memberViews: readonly MemberView[],
+): MemberIssue | undefined {
+  const voters = getVoters(memberViews);
+  const names = voters.flatMap(({ member }) => (member.role === 'quarantined' ? member.name : []));
+  if (reference.hasQuorum || names.length === 0) return undefined;
+  if (voters.length - names.length >= quorumSize(voters.length)) return undefined;
+  return {
+    message: `damaged data keeps ${names.join(', ')} in quarantine, and too few voters remain to elect a leader`,
+    hint: 'stop all members, and run `rollcall recover DIR... --to NEW_DIR` on their data directories; it begins with a dry run',
+  };
+}
+
+/**
  * Returns the problem description and hint for a member that does not respond. The hints never
  * suggest stopping a process that may be working.
  */
@@ -366,6 +386,8 @@ export function findMaintenanceBlocker(
   committedRevision: number,
   getUnresponsiveMs: (name: string) => number,
 ): string | undefined {
+  const damage = findQuorumDamage(reference, members);
+  if (damage !== undefined) return `${damage.message}: ${damage.hint}`;
   if (!reference.hasQuorum)
     return isWithoutQuorum(reference, members) ? 'no quorum' : `${reference.name} has no quorum`;
   for (const row of members) {
@@ -375,7 +397,10 @@ export function findMaintenanceBlocker(
     if (issue !== undefined) return issue;
     if (!isDiskHealthy(row)) return `${name}: its disk is ${disk}`;
     const isBehind = appliedIndex < committedRevision;
-    if (row.view === undefined && (isBehind || getUnresponsiveMs(name) < FAILURE_DETECTION_MS))
+    // A member that is still joining follows the leader, but does not serve clients yet.
+    const mayBeDown =
+      row.reachability === 'no response' || getUnresponsiveMs(name) < FAILURE_DETECTION_MS;
+    if (row.view === undefined && (isBehind || mayBeDown))
       return `${name} did not respond just now`;
     if (isBehind) return `${name} is catching up: ${getApplyLag(row, members)} entries behind`;
   }

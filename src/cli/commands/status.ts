@@ -14,6 +14,7 @@ import {
   findCertificateIssue,
   findMaintenanceBlocker,
   findOpenPeerPortIssue,
+  findQuorumDamage,
   getApplyLag,
   isAbsent,
   isDiskHealthy,
@@ -199,6 +200,9 @@ const formatDetails = (status: MemberStatusView): readonly (readonly [string, st
  * others have a quorum, and the message reflects that.
  */
 export function createNoQuorumError({ reference, members }: ClusterStatus): Exit {
+  const damage = findQuorumDamage(reference, members);
+  if (damage !== undefined)
+    return new Exit(EXIT.noQuorum, `no quorum: ${damage.message}`, damage.hint);
   const { name } = reference;
   const message = isWithoutQuorum(reference, members)
     ? 'no quorum: writes and consistent reads are unavailable'

@@ -294,3 +294,17 @@ it('the lag of an empty joining member is shown as "all" when cluster revisions 
     ),
   ).toEqual(['0', 'all']);
 });
+
+it('no member may be stopped while another follows the leader but answers no request', () => {
+  const joining = makeViewWithoutSelfReport({ appliedIndex: 100 }, { reachability: 'no response' });
+  expect(findMaintenanceBlocker(makeClusterStatus({}, [joining]), 100, () => 60_000)).toBeDefined();
+});
+
+it.each([
+  [['quarantined', 'quarantined', 'candidate'], true],
+  [['quarantined', 'follower', 'candidate'], false],
+])('with the roles %j and no quorum, status advises recovery: %s', (roles, isAdvised) => {
+  const members = roles.map((role) => makeMemberView({ role, voter: true }, { hasQuorum: false }));
+  const { hint } = createNoQuorumError(makeClusterStatus({ hasQuorum: false }, members));
+  expect(hint?.includes('rollcall recover')).toBe(isAdvised);
+});

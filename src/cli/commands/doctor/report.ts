@@ -11,6 +11,7 @@ import {
   findCertificateIssue,
   findIssue,
   findOpenPeerPortIssue,
+  findQuorumDamage,
   isAbsent,
   isFollowingLeader,
   type MemberView,
@@ -147,6 +148,8 @@ function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
 }
 
 function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
+  const damage = findQuorumDamage(status, members);
+  if (damage !== undefined) return [{ check: 'quorum', level: 'broken', subject: '', ...damage }];
   const voters = members.filter(({ member }) => member.voter);
   const healthyVoterCount = voters.filter((row) => isFollowingLeader(row, status)).length;
   const failureTolerance = healthyVoterCount - quorumSize(voters.length);
