@@ -55,6 +55,7 @@ export class DamagedCluster {
   readonly #diverged = new Map<SimMember, number>();
   #writes = 0;
   #added = 0;
+  #isForkExpected = false;
 
   constructor(seed: number, tuning: Partial<Tuning> = {}) {
     const world = new World(seed);
@@ -96,6 +97,11 @@ export class DamagedCluster {
     const joiningMember = this.#create(id, name);
     this.members = [...this.members, joiningMember];
     return joiningMember;
+  }
+
+  /** Allows two digests at one revision from now on. */
+  expectFork(): void {
+    this.#isForkExpected = true;
   }
 
   /** Members that are not permanently down. */
@@ -247,7 +253,7 @@ export class DamagedCluster {
         this.problems.push(`${name} campaigned`);
       if (raft.role === 'leader')
         this.#checkConsistent(this.#leaders, raft.term, `${name} ${sim.id}`);
-      this.#checkConsistent(this.#digests, tree.revision, tree.digest());
+      if (!this.#isForkExpected) this.#checkConsistent(this.#digests, tree.revision, tree.digest());
     }
   }
 
@@ -305,6 +311,20 @@ export function flipEntry({ id, machine }: SimMember, index: number): boolean {
     return true;
   }
   return false;
+}
+
+/**
+ * Truncates the newest log segment `keptBytes` into the frame that holds the entry. Returns false if
+ * the entry is not in that segment.
+ */
+export function truncateLog({ id, machine }: SimMember, index: number, keptBytes: number): boolean {
+  const name = machine.disk.names.findLast((file) => parseSegmentName(file) !== undefined)!;
+  const bytes = machine.disk.contents(name);
+  const owner = { clusterId: CLUSTER_ID, memberId: id };
+  const { preamble } = scanSegment(bytes, { owner, number: parseSegmentName(name)! });
+  const offset = preamble && findFrameOffset(bytes, preamble.seed, index);
+  if (offset !== undefined) machine.disk.overwrite(name, bytes.slice(0, offset + keptBytes));
+  return offset !== undefined;
 }
 
 function findFrameOffset(bytes: Uint8Array, seed: number, index: number): number | undefined {

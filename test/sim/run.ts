@@ -14,6 +14,7 @@ import { createClientFaults } from './clients/net/nemesis.js';
 import { Cluster } from './cluster.js';
 import { NEMESES } from './faults/index.js';
 import type { Fleet, Nemesis, StepCheck } from './interfaces.js';
+import { runLostWrites } from './lost-writes.js';
 import { OverloadScenario } from './overload.js';
 import { Population } from './population.js';
 import type { SimMember } from './sim-member.js';
@@ -34,9 +35,10 @@ export interface RunResult {
 
 /**
  * Selects other clients than the default ones. `checks`: managed instances with health checks.
- * `storm`: a large fleet on members with limited CPU, with phases of its own.
+ * `storm`: a large fleet on members with limited CPU, with phases of its own. `lost-writes`:
+ * disks that lose synced writes, with checks of their own.
  */
-export type Scenario = 'checks' | 'storm';
+export type Scenario = 'checks' | 'storm' | 'lost-writes';
 
 export interface RunOptions {
   readonly seed: number;
@@ -91,13 +93,22 @@ export function formatReplayCommand(seed: number, scenario?: Scenario): string {
 }
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
+  if (options.scenario === 'lost-writes') {
+    const cluster = await runLostWrites(options.seed);
+    return summarize(cluster, cluster.acknowledged.length);
+  }
   const isStorm = options.scenario === 'storm';
-  return summarize(
-    await (isStorm ? new StormSimulation(options.seed) : new Simulation(options)).run(),
-  );
+  const cluster = await (isStorm
+    ? new StormSimulation(options.seed)
+    : new Simulation(options)
+  ).run();
+  return summarize(cluster, cluster.recorder.operations);
 }
 
-function summarize({ world, activeMembers, problems, recorder }: Cluster): RunResult {
+function summarize(
+  { world, activeMembers, problems }: Pick<Cluster, 'world' | 'activeMembers' | 'problems'>,
+  operations: number,
+): RunResult {
   const { traceHash, events, counts } = world;
   const revisions = activeMembers.map(({ member }) => member?.core.tree.revision ?? 0);
   return {
@@ -105,7 +116,7 @@ function summarize({ world, activeMembers, problems, recorder }: Cluster): RunRe
     traceHash,
     events,
     revision: Math.max(...revisions),
-    operations: recorder.operations,
+    operations,
     virtualMs: world.nowMs(),
     counts,
   };

@@ -18,6 +18,8 @@ Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates 
                 run managed instances with health checks instead of the default clients
   --scenario storm
                 run reconnect storms of a large fleet against members with limited CPU
+  --scenario lost-writes
+                truncate logs, restore old disk copies, and start members with a wrong clock
   --seed S      run one seed twice and compare the runs; set SIM_SHOW=1 to print member logs
 `;
 
@@ -34,8 +36,8 @@ function readOptions() {
   const { values } = parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } });
   const { help, scenario, ...flagValues } = values;
   if (help) return undefined;
-  if (scenario !== undefined && !['checks', 'storm'].includes(scenario))
-    throw new Error(`--scenario must be "checks" or "storm", got "${scenario}"`);
+  if (scenario !== undefined && !['checks', 'storm', 'lost-writes'].includes(scenario))
+    throw new Error(`--scenario must be "checks", "storm" or "lost-writes", got "${scenario}"`);
   const numbers = Object.entries(flagValues).map(([name, text]) => [name, readNumber(text, name)]);
   const {
     seed,

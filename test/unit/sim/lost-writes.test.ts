@@ -1,0 +1,7 @@
+/** Runs fixed seeds of the simulator scenario in which a disk loses synced writes. */
+import { expect, test } from 'vitest';
+import { runLostWrites } from '../../sim/lost-writes.js';
+
+test.each([1, 2, 3, 4, 5, 6])('lost writes violate no guarantee with seed %i', async (seed) => {
+  expect((await runLostWrites(seed)).problems).toEqual([]);
+});
