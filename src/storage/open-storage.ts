@@ -255,7 +255,10 @@ async function resetLogToCheckpoint(
 ): Promise<RecoveredLog> {
   const { log, recovered: recoveredLog } = openedWal;
   const hasTerm = recoveredLog.hardState.term >= snapshotMeta.term;
-  const isIntact = recoveredLog.damage !== undefined && hasTerm && recoveredLog.hardStateIntact;
+  // A lost tail that held a trim looks like damage: the log seems to lack its oldest segments.
+  const { damagedLastIndex = snapshotMeta.index } = recoveredLog;
+  const hasLostTail = recoveredLog.damage === undefined || damagedLastIndex < snapshotMeta.index;
+  const isIntact = !hasLostTail && hasTerm && recoveredLog.hardStateIntact;
   const missing = hasTerm ? `entry ${snapshotMeta.index}` : `term ${snapshotMeta.term}`;
   const damage =
     recoveredLog.damage ?? `the log has no record of ${missing}, which the checkpoint has`;

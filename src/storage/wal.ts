@@ -66,6 +66,8 @@ export interface RecoveredLog {
   readonly startsOver: boolean;
   /** Length in bytes of the torn tail that recovery truncated. */
   readonly cutBytes: number;
+  /** The last index of a log that this start moved aside, if it could be read to its end. */
+  readonly damagedLastIndex?: Index | undefined;
 }
 
 interface QuarantineOptions {
@@ -124,6 +126,7 @@ export async function openWal(
     hardStateIntact: recovery.quarantine?.hardStateIntact ?? true,
     startsOver: recovery.quarantine?.startsOver ?? false,
     cutBytes: recovery.cutBytes,
+    damagedLastIndex: recovery.damagedLastIndex,
   };
   return { log, recovered: recoveredLog };
 }

@@ -60,6 +60,7 @@ export interface RecoveredLog {
   readonly current: SegmentWriter;
   readonly quarantine: Quarantine | undefined;
   readonly cutBytes: number;
+  readonly damagedLastIndex?: Index | undefined;
 }
 
 export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<RecoveredLog> {
@@ -226,7 +227,8 @@ async function enterQuarantine(
   };
   await writeQuarantine(disk, quarantine);
   await moveDamagedSegments(disk, quarantine.firstSegment);
-  return createEmptyLog(disk, options, quarantine);
+  const emptyLog = await createEmptyLog(disk, options, quarantine);
+  return { ...emptyLog, damagedLastIndex: corruption.lastIndex };
 }
 
 async function salvageNewestHardState(
@@ -266,6 +268,8 @@ interface LoadedLog {
 
 interface LogCorruption {
   readonly damage: string;
+  /** The last index, if the log could be read to its end. */
+  readonly lastIndex?: Index | undefined;
   readonly numbers: readonly number[];
 }
 
@@ -287,7 +291,8 @@ async function loadSegments(
     }
   }
   const error = loader.finish();
-  return error === undefined ? loader : { damage: error, numbers: segmentNumbers };
+  const lastIndex = loader.replay?.extent.position.lastIndex;
+  return error === undefined ? loader : { damage: error, lastIndex, numbers: segmentNumbers };
 }
 
 function findNewestContiguousSegments(segmentNumbers: readonly number[]): readonly number[] {

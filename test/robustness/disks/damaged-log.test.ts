@@ -56,7 +56,7 @@ test('C12: a member whose log damage may have erased its Raft vote refuses to st
   expect(
     normalizeOutput(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g }),
   ).toMatchInlineSnapshot(`
-    "error: CORRUPT: <damage>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one
+    "error: CORRUPT: <damage>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one; if the other members have no quorum, keep the directory and see \`rollcall recover --help\`
       hint: a member detected corrupt data and does not serve it: see its log"
   `);
   await client.create('/b', '');
