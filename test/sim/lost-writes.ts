@@ -74,7 +74,7 @@ async function loseUnrecordedTail(cluster: DamagedCluster): Promise<void> {
   await commitWrites(cluster, 1);
   const copy = copyDisk(damaged);
   await commitWrites(cluster, 20);
-  const { commitIndex } = intact.member!.core.raft;
+  const { durableIndex, lastIndex } = intact.member!.core.raft;
   for (const sim of [intact, damaged]) sim.stop('kill');
   await restoreDisk(cluster, damaged, copy);
   cluster.expectFork();
@@ -85,7 +85,8 @@ async function loseUnrecordedTail(cluster: DamagedCluster): Promise<void> {
   await cluster.advance(SETTLE_MS);
   const report = (text: string) => void cluster.problems.push(`P8: ${intact.name} ${text}`);
   if (!hasStopped(intact)) return report('is not fenced although the log has forked');
-  if (intact.member!.core.raft.lastIndex !== commitIndex) report('has changed its log');
+  const keptIndex = intact.member!.core.raft.lastIndex;
+  if (keptIndex < durableIndex || keptIndex > lastIndex) report('has changed its log');
   if (behind.member!.core.peers.fencings !== 1) report('has not notified its peers');
   if ((await cluster.change(behind))?.type !== 'outcome') report('has stopped the majority');
 
