@@ -102,8 +102,10 @@ export const LOG_EVENTS = {
   'data_dir.insecure_permissions':
     'Other users of the machine can read the data directory, because its file system does not support permissions.',
   'disk.low': 'The disk of the data directory is nearly full.',
-  'disk.stalled': 'A write to the Raft log is taking too long. The member gives up leadership.',
-  'expiry.mass': 'The leader expired at least 100 sessions within ten seconds.',
+  'disk.stalled':
+    'A write to the Raft log is taking too long. The member gives up leadership if a quorum has faster disks.',
+  'expiry.mass':
+    'The leader expired at least 100 sessions within ten seconds. It logs this ten seconds later, with the total until then.',
   'expiry.postponed':
     'The leader has postponed expiry for five seconds, because a member is overloaded.',
   'expiry.resumed': 'This member has not postponed expiry for 30 seconds.',

@@ -4,6 +4,8 @@ import { formatReplayCommand, RUN, runSeed, type Scenario } from './run.js';
 
 /** Minimum average number of log entries per seed, so that runs that do nothing cannot pass. */
 const ENTRIES_MIN = 50;
+/** The `lost-writes` scenario has no clients, and writes only what its fault needs. */
+const LOST_WRITES_ENTRIES_MIN = 10;
 const VIOLATIONS_PRINTED_MAX = 5;
 
 export function testSeeds(seeds: readonly number[], name: string, scenario?: Scenario): void {
@@ -18,7 +20,8 @@ export function testSeeds(seeds: readonly number[], name: string, scenario?: Sce
         failures.push(`${formatReplayCommand(seed, scenario)}\n  ${summary}`);
     }
     expect(failures.join('\n')).toBe('');
-    expect(entries).toBeGreaterThanOrEqual(seeds.length * ENTRIES_MIN);
+    const entriesMin = scenario === 'lost-writes' ? LOST_WRITES_ENTRIES_MIN : ENTRIES_MIN;
+    expect(entries).toBeGreaterThanOrEqual(seeds.length * entriesMin);
   });
 }
 

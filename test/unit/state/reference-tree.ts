@@ -59,7 +59,7 @@ export class ReferenceTree {
         ? session.results.get(seq)!.slice(JSON.stringify(toPlainJson(body)).length)
         : 'SEQ_REUSED';
     }
-    if (seq > session.lastSeq + 1) return 'SEQ_GAP';
+    if (seq > session.lastSeq + 1 && body.kind !== 'closeSession') return 'SEQ_GAP';
     const result = this.#applyBody(body, envelope.session);
     session.lastSeq = seq;
     session.results.set(seq, JSON.stringify(toPlainJson(body)) + result);

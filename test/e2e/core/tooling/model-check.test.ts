@@ -75,7 +75,8 @@ describe('the Raft model checker', { timeout: 60_000 }, () => {
       name: 'an append cuts without a conflict',
       file: 'src/raft/follower.js',
       find: 'const from = state.log.findFirstConflict(runs);',
-      replace: 'const from = runs[0]?.first;',
+      // Truncating below the commit index would fail an assertion before any invariant is checked.
+      replace: 'const from = runs[0]?.first > state.commitIndex ? runs[0].first : undefined;',
     });
     expect(problems[0]).toBe('I7: entry 2 is committed, and not on the disks of a quorum');
     expect(trace.at(-1)).toBe(
