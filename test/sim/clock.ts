@@ -112,7 +112,7 @@ export function createProcessTime(
       suspensions = clock.suspensions;
       process.after(toWorldMs(dueMs - clock.nowMs()), fire);
     };
-    process.after(toWorldMs(ms), fire);
+    process.after(process.remainingBusyMs + toWorldMs(ms), fire);
     return () => {
       isCancelled = true;
     };
@@ -130,5 +130,7 @@ export function createProcessTime(
     };
   };
   const defer: Time['defer'] = (run) => process.after(0, run);
-  return { nowMs: () => clock.nowMs(), wallMs: () => clock.wallMs(), defer, after, every };
+  // A task sees the time that its own work takes, so that time slices end as they do on a real CPU.
+  const nowMs = (): number => clock.nowMs() + process.remainingBusyMs * clock.rate;
+  return { nowMs, wallMs: () => clock.wallMs(), defer, after, every };
 }

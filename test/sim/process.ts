@@ -24,10 +24,11 @@ export class SimProcess {
 
   /** Total time for which the process has been busy. */
   get busyMs(): number {
-    return this.#chargedMs - this.#remainingBusyMs;
+    return this.#chargedMs - this.remainingBusyMs;
   }
 
-  get #remainingBusyMs(): number {
+  /** Time for which the work that the current task was charged for continues. */
+  get remainingBusyMs(): number {
     return Math.max(0, this.#busyUntilMs - this.#world.nowMs());
   }
 
@@ -49,7 +50,7 @@ export class SimProcess {
    */
   run(task: () => void): void {
     if (this.#isDead) return;
-    if (!this.#isPaused && this.#queuedTasks.length === 0 && this.#remainingBusyMs === 0)
+    if (!this.#isPaused && this.#queuedTasks.length === 0 && this.remainingBusyMs === 0)
       return task();
     this.#queuedTasks.push(task);
     this.#scheduleNextQueued();
@@ -67,7 +68,7 @@ export class SimProcess {
   #scheduleNextQueued(): void {
     if (this.#isDraining || this.#isPaused || this.#queuedTasks.length === 0) return;
     this.#isDraining = true;
-    this.#world.schedule(this.#remainingBusyMs, () => this.#runNextQueued());
+    this.#world.schedule(this.remainingBusyMs, () => this.#runNextQueued());
   }
 
   /**
@@ -75,7 +76,7 @@ export class SimProcess {
    * order as on a connection.
    */
   #runNextQueued(): void {
-    if (!this.#isPaused && this.#remainingBusyMs === 0) this.#queuedTasks.shift()?.();
+    if (!this.#isPaused && this.remainingBusyMs === 0) this.#queuedTasks.shift()?.();
     this.#isDraining = false;
     this.#scheduleNextQueued();
   }

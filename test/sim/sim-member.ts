@@ -354,7 +354,7 @@ export class SimMember {
       sessionEnded: () => {},
       accessDenied: () => {},
       pushed: () => {},
-      idleMs: () => clock.nowMs() - process.busyMs,
+      idleMs: () => this.clock.nowMs() - process.busyMs,
     });
     if (process !== this.#process) return member.stop();
     this.member = member;
