@@ -51,6 +51,11 @@ export class LeaderStickinessChecker {
    */
   readonly #mustReject = new Set<string>();
   readonly #mayGrant = new Set<string>();
+  /**
+   * Recipients of a pre-vote that a leader message has ended. On a busy member, its requests are
+   * sent much later, at the end of the event-loop iteration.
+   */
+  #preVoteRecipients = new Set<string>();
 
   constructor(member: StickinessTarget, reportViolation: ReportViolation) {
     this.#member = member;
@@ -64,6 +69,8 @@ export class LeaderStickinessChecker {
     if (!LEADER_MESSAGE_TYPES.has(message.type) || message.term < raft.term) return;
     // Ignore a leader that has committed its own removal, because members no longer follow it.
     if (raft.committedConfiguration.removed?.includes(message.from)) return;
+    if (raft.role === 'preCandidate')
+      this.#preVoteRecipients = new Set(raft.configuration.voters.map(({ id }) => id));
     this.#lastContact = { leader: message.from, term: message.term, atMs: this.#member.nowMs() };
   }
 
@@ -90,7 +97,8 @@ export class LeaderStickinessChecker {
    * Checks a vote request that the member sends. A leader message from the same event-loop
    * iteration does not count, because it arrived after the decision to campaign.
    */
-  #checkCampaign({ from, term, transfer }: VoteRequest): void {
+  #checkCampaign({ from, to, term, transfer }: VoteRequest): void {
+    if (this.#preVoteRecipients.delete(to)) return;
     const raft = this.#getRaft();
     const lastContact = this.#lastContact;
     if (

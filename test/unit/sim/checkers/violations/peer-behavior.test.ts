@@ -107,6 +107,20 @@ describe('leader stickiness checker', () => {
     expect(fixture.violations).toEqual([]);
   });
 
+  it('the leader stickiness checker allows only the pre-vote that began before the heartbeat', () => {
+    const violations: string[] = [];
+    let nowMs = 0;
+    const raft = { ...leader, ...follower, role: 'preCandidate' } as Raft;
+    const member = { name: 'b', raft: () => raft, nowMs: () => nowMs, stickyMs: 100 };
+    const checker = new LeaderStickinessChecker(member, (text) => violations.push(text));
+    checker.receiving(heartbeat(1));
+    nowMs = 50;
+    checker.sending(voteRequest());
+    expect(violations).toEqual([]);
+    checker.sending(voteRequest());
+    expect(violations).toHaveLength(1);
+  });
+
   it('leader stickiness is waived for a leadership transfer, but not when a non-leader peer goes down', () => {
     const { violations, checker } = createStickinessFixture();
     checker.receiving(heartbeat(1));
