@@ -570,8 +570,8 @@ export interface Stale {
   /** Milliseconds since a leader last confirmed that the member is up to date. */
   readonly ageMs: number;
   /**
-   * On session streams: true if no other member can have a leader either, so that the client should
-   * stay. The message is repeated when this changes.
+   * On session streams: true if no other member can serve either, because the cluster has no leader
+   * or an overloaded one, so that the client should stay. The message is repeated when this changes.
    */
   readonly clusterWide: boolean;
 }

@@ -10,7 +10,7 @@ import { quorumSize } from '../../model/membership.js';
 import { qualifyPath } from '../../model/namespace.js';
 import { QUIET_MS_MAX } from '../../model/stream-liveness.js';
 import type { State } from '../../state/state-machine.js';
-import { REBALANCE_INTERVAL_MS } from '../limits.js';
+import { REBALANCE_INTERVAL_MS, TOUCH_AGE_MS_MAX } from '../limits.js';
 import type {
   AttachOptions,
   MemberAddresses,
@@ -263,7 +263,7 @@ export class ConnectionTicker {
   #rebalancedAtMs = 0;
   #movesDue = 0;
   #isStale = true;
-  /** True if this member is stale, and so many others are that none can have a leader. */
+  /** True if this member is stale, and no other member would serve its clients better. */
   #isStaleClusterWide = false;
   /** True if too many disks hung at the last session tick, so that no expiry could commit. */
   #isQuorumHung = false;
@@ -360,12 +360,25 @@ export class ConnectionTicker {
     this.#isQuorumHung = this.#deps.disks.isQuorumHung;
     this.#isStale = this.#computeIsStale(nowMs);
     this.#isStaleClusterWide =
-      this.#isQuorumHung || (this.#isStale && isClusterLeaderless(members));
+      this.#isQuorumHung ||
+      (this.#isStale && (isClusterLeaderless(members) || this.#isLeaderBusy(members, nowMs)));
     const hasScopeChanged = this.#isStale && this.#isStaleClusterWide !== wasClusterWide;
     for (const connection of this.#deps.connections) {
       if (connection.isStale !== this.#isStale || (hasScopeChanged && connection.followsMembers))
         this.#sendStaleness(connection, nowMs);
     }
+  }
+
+  /**
+   * Returns whether confirmations still arrive, but late because the leader is overloaded. They are
+   * then late on every member, and clients that look for a better one would overload the others too.
+   */
+  #isLeaderBusy(members: readonly MemberView[], nowMs: number): boolean {
+    const { reports, isUnhealthy } = this.#deps;
+    if (isUnhealthy() || reports.confirmationAgeMs(nowMs) > TOUCH_AGE_MS_MAX) return false;
+    return members.some(
+      ({ reachable, status }) => reachable && status.role === 'leader' && status.isOverloaded,
+    );
   }
 
   /**

@@ -51,6 +51,22 @@ it('a stale member reports that the cluster has no leader only while it hears th
   expect(getLastNotice()).not.toHaveProperty('isClusterWide');
 });
 
+it.each([true, false])(
+  'late confirmations are cluster-wide for a few seconds only if the leader is overloaded (%s)',
+  (isOverloaded) => {
+    const trio = new ThreeMemberCluster();
+    const client = openStream(trio.followers[0]!);
+    const getLastNotice = () => client.deliveries.findLast((item) => item.type === 'stale')!;
+    if (isOverloaded) trio.saturated.add(trio.leader);
+    trio.advance(2_000);
+    trio.delayed.add(trio.idOf(trio.followers[0]!));
+    trio.advance(2_500);
+    expect('isClusterWide' in getLastNotice()).toBe(isOverloaded);
+    trio.advance(2_000);
+    expect(getLastNotice()).not.toHaveProperty('isClusterWide');
+  },
+);
+
 it.each([
   ['far fewer streams', 0, false, 1],
   ['far fewer streams, but are overloaded', 0, true, 0],
