@@ -88,6 +88,7 @@ export function createClientSubsystem(
     },
     markDirty: (connection) => flusher.add(connection),
     closed: (connection) => release(connection, { watches, reads, sessions, connections, flusher }),
+    hasNoRole: (identities) => authorizer.hasNoRole(identities),
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
@@ -331,6 +332,7 @@ export class ConnectionTicker {
     this.#rulesVersion = rbac.versionToken;
     for (const connection of connections) {
       const { identities, root } = connection.binding;
+      connection.awaitsRole &&= this.#deps.authorizer.hasNoRole(identities);
       const namespaceError = state.tree.checkNamespaceAccess(root, identities);
       if (namespaceError !== undefined)
         connection.push({ type: 'evicted', reason: namespaceError });
@@ -339,7 +341,8 @@ export class ConnectionTicker {
       const deniedPath = watchedChannels.find(
         (channel) => !canWatch(rbac, identities, channel),
       )?.path;
-      if (deniedPath === undefined && rbac.hasAnyRole(identities, root)) continue;
+      const mayStay = connection.awaitsRole || rbac.hasAnyRole(identities, root);
+      if (deniedPath === undefined && mayStay) continue;
       const { reason } = rbac.authorize(
         identities,
         'read',

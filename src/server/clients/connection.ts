@@ -78,6 +78,7 @@ export interface ConnectionHandler {
   /** Schedules the connection for a flush at the end of this event-loop iteration. */
   markDirty(connection: ClientConnection): void;
   closed(connection: ClientConnection): void;
+  hasNoRole(identities: readonly string[]): boolean;
 }
 
 interface ConnectionOptions extends AttachOptions {
@@ -101,6 +102,8 @@ export class ClientConnection implements Attachment, Subscriber {
   pendingTouch: number | undefined;
   /** True once the client has been asked to move to another member. */
   wasAskedToMove = false;
+  /** True while a client that authenticates after connecting has no role that could be revoked. */
+  awaitsRole = false;
   readonly binding: SessionBinding;
   /** The connection's active watches, maintained by the watch hub. */
   readonly watches = new Map<number, Watch>();
@@ -235,6 +238,7 @@ export class ClientConnection implements Attachment, Subscriber {
 
   identify(identities: readonly string[]): void {
     this.binding.identify(identities);
+    this.awaitsRole = this.#handler.hasNoRole(identities);
   }
 
   pauseReads(): void {

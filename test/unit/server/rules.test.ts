@@ -67,6 +67,25 @@ describe('access rules in enforce mode', () => {
     expect(solo.core.tree.revision).toBe(revision);
   });
 
+  it('a rule change does not disconnect a client that has yet to authenticate', () => {
+    const { solo, admin, rule } = setUp();
+    rule('', mode('enforce'));
+    const name = 'ip:10.0.0.1';
+    const client = solo.connect({ identities: [name] });
+    client.attachment.identify([name]);
+    const isEvicted = (): boolean => {
+      solo.advance(200);
+      return client.takeDeliveries().includes('evicted');
+    };
+    rule('cert:bob', roleBinding('reader'));
+    expect(isEvicted()).toBe(false);
+    rule(name, roleBinding('reader'));
+    expect(isEvicted()).toBe(false);
+    admin.takeDeliveries();
+    apply(solo, admin, { kind: 'removeRule', ruleKind: 'holder', name, actor: 'ann', reason: '' });
+    expect(isEvicted()).toBe(true);
+  });
+
   it('a rule change disconnects only the clients that lose permission for their watches', () => {
     const { solo, rule } = setUp();
     const [ann, unauthorized] = [['cert:ann'], ['ip:10.0.0.1']].map((identities) => {

@@ -263,6 +263,7 @@ export function createStandaloneConnection(ordered = true) {
     handle: (_: ClientConnection, request: Request) => void handled.push(request),
     markDirty: () => void dirty++,
     closed: () => {},
+    hasNoRole: () => false,
   };
   const connection = new ClientConnection(
     { identities: [], ordered, openedAtMs: 0, protocol: 'sdk' },

@@ -77,6 +77,7 @@ class WatcherGroup {
     const connection = new ClientConnection({ identities, ordered: true, openedAtMs: 0 }, sink, {
       ...deps,
       closed: () => {},
+      hasNoRole: () => false,
     });
     for (let watch = 1; watch <= watches; watch++) {
       const target = { path: '/seen', scope: 'node', start: 'now' } as const;
