@@ -316,7 +316,7 @@ function findAbsenceIssue(
 }
 
 const RESTART_HINT =
-  'check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
+  'check its log and, unless it reports overload, restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
 /**
  * The hint for an unreachable member while there is no quorum. It asks the operator to check first,
  * because the reporting member may itself be partitioned.

@@ -106,7 +106,7 @@ test(
     const { code, out, err } = await run('status');
     expect(code).toBe(1);
     expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
-      `"error: <hung> is not responding to <member>: check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
+      `"error: <hung> is not responding to <member>: check its log and, unless it reports overload, restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
     );
     expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 2 of 3 members follow <member>

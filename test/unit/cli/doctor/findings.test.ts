@@ -208,7 +208,7 @@ it('`rollcall doctor` reports an unreachable member as broken, and warns that on
     ]
   `);
   expect(hints[0]).toMatchInlineSnapshot(
-    `"check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
+    `"check its log and, unless it reports overload, restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
   );
 });
 
