@@ -96,6 +96,8 @@ export class IdClaim {
   writtenMaintenance: MaintenanceMode | undefined;
   /** True if a register request was sent and its outcome is unknown. */
   mayBeRegistered = false;
+  /** True if an ended registration of the same ID and session has left its rollback to this one. */
+  hasInheritedRollback = false;
 
   constructor(deps: ClaimDeps, spec: InstanceSpec, options: ClaimOptions) {
     this.#deps = deps;
@@ -142,10 +144,17 @@ export class IdClaim {
 
   /**
    * Removes the instance if a register request with an unknown outcome created it. The removal is
-   * ordered after all earlier requests.
+   * ordered after all earlier requests. It cannot distinguish the instances of one session, so it
+   * is left to the session's other claim to this ID if `findOtherClaim` returns one.
    */
-  async rollBack(connection: Connection): Promise<void> {
-    if (!this.mayBeRegistered || connection.endError !== undefined) return;
+  async rollBack(connection: Connection, findOtherClaim: () => IdClaim | undefined): Promise<void> {
+    const isNeeded = this.mayBeRegistered || this.hasInheritedRollback;
+    if (!isNeeded || connection.endError !== undefined) return;
+    const otherClaim = this.options.static ? undefined : findOtherClaim();
+    if (otherClaim !== undefined) {
+      otherClaim.hasInheritedRollback = true;
+      return;
+    }
     const rollBackFn = this.options.static ? rollBackStatic : rollBackEphemeral;
     await rollBackFn(connection, this.spec).catch(() => undefined);
   }

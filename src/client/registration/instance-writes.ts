@@ -55,6 +55,7 @@ export async function registerInstance(
   // A register request cannot carry maintenance mode, so the instance is DOWN until that is set.
   const firstSpec = maintenance === undefined ? spec : { ...spec, state: 'DOWN' as const };
   let result: RegisterResult;
+  const mayBeRegisteredAlready = progress.mayBeRegistered;
   progress.mayBeRegistered = true;
   try {
     const plan = planRegister(firstSpec, { takeover, static: isStatic, protocolData }, checks);
@@ -62,7 +63,8 @@ export async function registerInstance(
       return await connection.call(withNodeWatch(plan, connection.watches), getOptions());
     result = await connection.call(plan, getOptions());
   } catch (error) {
-    if (isRollcallError(error) && error.outcome === 'not-applied') progress.mayBeRegistered = false;
+    if (isRollcallError(error) && error.outcome === 'not-applied')
+      progress.mayBeRegistered = mayBeRegisteredAlready;
     throw error;
   }
   const { instance } = result;

@@ -236,6 +236,7 @@ export class Registrations {
         if (connection !== clientConnection) await this.#pool.release(connection);
       },
       isDisconnected: () => clientState.value !== 'READY',
+      registrations: this.#registrations,
       onEnded: (registration) => {
         this.#registrations.delete(registration);
         // Close the idle stream after the last registration, so that it does not keep a stopping

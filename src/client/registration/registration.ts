@@ -57,6 +57,8 @@ export interface RegistrationDeps {
   acquireConnection(): Connection;
   releaseConnection(connection: Connection): Promise<void>;
   onEnded(registration: ServiceRegistration): void;
+  /** All registrations of the client. */
+  readonly registrations: Iterable<ServiceRegistration>;
   /** Returns true if no member is currently reachable. */
   isDisconnected(): boolean;
   readonly log: api.ClientLogger;
@@ -328,6 +330,7 @@ export class ServiceRegistration implements api.Registration {
   detach(): Promise<void> {
     this.#isClosing = true;
     if (!this.#claim.options.static) this.#claim.mayBeRegistered = false;
+    this.#claim.hasInheritedRollback = false;
     return this.#end('CLOSED');
   }
 
@@ -681,7 +684,7 @@ export class ServiceRegistration implements api.Registration {
     this.#stopListening();
     this.#states.close(finalState);
     this.#endSignal.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
-    const rollback = this.#claim.rollBack(this.#connection);
+    const rollback = this.#claim.rollBack(this.#connection, () => this.#findOtherClaim());
     // Wait for the rollback of a static instance, which would otherwise stay forever. An ephemeral
     // one is removed with its session, but that cannot be closed while it is still opening.
     if (this.#claim.options.static) await rollback;
@@ -689,6 +692,16 @@ export class ServiceRegistration implements api.Registration {
       await waitForRollback(this.#deps.time, rollback);
     this.#deps.onEnded(this);
     await this.#deps.releaseConnection(this.#connection);
+  }
+
+  /** Returns the claim of another open registration of this ephemeral instance in this session. */
+  #findOtherClaim(): IdClaim | undefined {
+    for (const other of this.#deps.registrations) {
+      if (other.id !== this.id || other.service !== this.service || other.#isEnded) continue;
+      if (other.#connection === this.#connection && !other.#claim.options.static)
+        return other.#claim;
+    }
+    return undefined;
   }
 }
 

@@ -48,6 +48,7 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       acquireConnection: () => pool.acquire(timeoutMs, 0),
       releaseConnection: (connection: Connection) => pool.release(connection),
       onEnded: () => undefined,
+      registrations: [],
       isDisconnected: () => links.state.value !== 'READY',
     };
     return new ServiceRegistration(
