@@ -6,8 +6,8 @@
  *     no link ──dial──▶ active ──reason──▶ active + candidate ──candidate is better──▶ active
  *        ▲───closed───────┘ ▲──reason gone, or candidate failed──┘
  *
- * Invariant: the active link keeps its place in an accept queue until another member has accepted
- * the client, and the longer the client has waited, the less often it dials.
+ * Invariant: the active link keeps its place in a member's queue, to be accepted or to be read, until
+ * another member has accepted the client. The longer the client has waited, the less often it dials.
  */
 import type { MemberInfo } from '../../gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../lib/backoff.js';
@@ -123,9 +123,11 @@ export class MemberConnections {
   constructor(options: MemberConnectionsOptions) {
     this.#options = options;
     this.#timer = new DeadlineTimer(options.time, (wasProcessPaused, lateMs) => {
+      if (!wasProcessPaused) return this.#advance();
       for (const link of [this.#active, this.#candidate])
-        if (link !== undefined && wasProcessPaused) link.dialedAtMs += lateMs;
-      this.#advance();
+        if (link !== undefined) link.dialedAtMs += lateMs;
+      // A dial may have completed during the pause, so decide after the next I/O.
+      this.#timer.fireBy(options.time.nowMs());
     });
     this.cluster = new ClusterIdentity(options);
     if (options.endpoints.all.length > 1) this.#startClusterCheck();
@@ -377,7 +379,7 @@ export class MemberConnections {
     // Silence may be a fault of the connection, or of one member behind a load balancer, so the
     // same endpoint is a candidate too once the others have failed. A second place in the same
     // member's accept queue would only add load.
-    const mayDiffer = !isQueued(active) || endpoints.mayBeLoadBalancer(endpoint);
+    const mayDiffer = !isInAcceptQueue(active) || endpoints.mayBeLoadBalancer(endpoint);
     const canRedial =
       reason.kind === 'silent' && mayDiffer && endpoints.haveOthersFailed(endpoint, sinceMs);
     const next =
@@ -401,7 +403,8 @@ export class MemberConnections {
     const baseMs = channel.isReached && active.isConnected ? 2 * minMs : minMs;
     const dueMs = dialedAtMs + Math.min(baseMs + 2 * Math.max(waitedMs, 0), maxMs);
     if (this.#options.time.nowMs() < dueMs) return this.#timer.fireBy(dueMs);
-    if (reason.kind === 'silent' && !isQueued(active)) this.#failOver(active, reason);
+    const isQueued = active.channel.isReached && active.firstResponseAtMs === undefined;
+    if (reason.kind === 'silent' && !isQueued) this.#failOver(active, reason);
     else this.#rejectCandidate(connectionLostError(channel.endpoint, DIAL_TIMED_OUT));
   }
 
@@ -559,7 +562,7 @@ export class MemberConnections {
   }
 }
 
-function isQueued({ channel, isConnected }: MemberLink): boolean {
+function isInAcceptQueue({ channel, isConnected }: MemberLink): boolean {
   return channel.isReached && !isConnected;
 }
 

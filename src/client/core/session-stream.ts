@@ -152,7 +152,7 @@ export class SessionStream {
       faultAtMs: Number.NEGATIVE_INFINITY,
     };
     this.#openStream = openStream;
-    this.silence.onOpened(nowMs);
+    this.silence.onOpened(nowMs, this.#links.state.value === 'DEGRADED');
     this.activity.lastFrameAtMs = nowMs;
     return 0;
   }

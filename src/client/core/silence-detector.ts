@@ -42,6 +42,8 @@ export class SilenceDetector {
   #backgroundLimitMs = SILENCE_MS_MAX;
   #lastFrameAtMs = 0;
   #hasReceivedFrame = false;
+  /** True if the stream replaces a lost one, so that all other clients may be reconnecting too. */
+  #isReconnect = false;
   /** True if the member has announced that its next message may take QUIET_MS_MAX. */
   #isQuiet = false;
   /** The longest recent wait for a response. */
@@ -71,8 +73,9 @@ export class SilenceDetector {
     if (nowMs - this.#delayAtMs >= DELAY_TTL_MS) this.#delayMs = 0;
   }
 
-  onOpened(nowMs: number): void {
+  onOpened(nowMs: number, isReconnect: boolean): void {
     this.#restart(nowMs, false);
+    this.#isReconnect = isReconnect;
     this.#hasReceivedFrame = false;
   }
 
@@ -111,7 +114,10 @@ export class SilenceDetector {
   }
 
   #extend(limitMs: number): number {
-    const maxMs = this.#hasReceivedFrame ? OVERLOAD_FACTOR * limitMs : QUIET_MS_MAX + limitMs;
-    return Math.min(Math.max(limitMs, 2 * this.#delayMs), maxMs);
+    const overloadMs = OVERLOAD_FACTOR * limitMs;
+    if (this.#hasReceivedFrame) return Math.min(Math.max(limitMs, 2 * this.#delayMs), overloadMs);
+    // A member cannot send `progress` for a request that it has yet to read.
+    const minMs = this.#isReconnect ? overloadMs : limitMs;
+    return Math.min(Math.max(minMs, 2 * this.#delayMs), QUIET_MS_MAX + limitMs);
   }
 }

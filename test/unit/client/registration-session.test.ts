@@ -182,4 +182,57 @@ describe('failover to members with a long accept queue', () => {
     await time.advance(3_000);
     expect(cluster.activeMember).toBe(other);
   });
+
+  /** The member accepts the connection, and is then too busy to read the request. */
+  async function acceptWithoutReading() {
+    const fixture = await crashActiveMember();
+    fixture.dialed.isHung = false;
+    await Promise.resolve();
+    fixture.dialed.isHung = true;
+    await fixture.time.advance(0);
+    expect(fixture.dialed.streams.size).toBe(1);
+    return fixture;
+  }
+
+  test('a client waits as long for its first response as for being accepted', async () => {
+    const { time, other } = await acceptWithoutReading();
+    await time.advance(3_000);
+    expect(other.channels.size).toBe(0);
+  });
+
+  test('a client does not give up an unread request for a place in an accept queue', async () => {
+    const { cluster, time, dialed } = await acceptWithoutReading();
+    const [stream] = dialed.streams;
+    await time.advance(9_000);
+    dialed.isHung = false;
+    await time.advance(10);
+    expect(cluster.activeMember).toBe(dialed);
+    expect(dialed.streams.has(stream!)).toBe(true);
+  });
+
+  test('a member that hangs after accepting does not keep the client from the others', async () => {
+    const { cluster, time, other } = await acceptWithoutReading();
+    other.isHung = false;
+    await time.advance(4_000);
+    expect(cluster.activeMember).toBe(other);
+  });
+
+  test('a client whose own event loop was blocked reads its sockets before it dials again', async () => {
+    const { cluster, connection, time } = setUp({
+      session: REGISTRATIONS,
+      endpoints: [A, B, 'c:1'],
+    });
+    new TreeWatch(connection.watches, '/services/s/i', {});
+    await time.advance(100);
+    const failedMember = cluster.activeMember!;
+    const others = [...cluster.members.values()].filter((member) => member !== failedMember);
+    const listChannels = () => others.flatMap(({ channels }) => [...channels]);
+    for (const member of others) Object.assign(member, { isHung: true, dropsPackets: true });
+    failedMember.crash();
+    await time.advance(100);
+    // Node.js runs the overdue timers first, and then sees that the TCP handshake has completed.
+    time.after(900, () => Object.assign(listChannels()[0]!, { isReached: true }));
+    await time.stall(1_000);
+    expect(listChannels()).toHaveLength(1);
+  });
 });
