@@ -49,8 +49,13 @@ async function setUp() {
     }
   }
   const open = (credential = token) => new LrsClient(member.xds!, credential);
-  const startCanary = () =>
-    startRollout(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
+  /** A linearizable read. The member interprets a report by its own state, and may be a follower. */
+  const waitForMember = () => run('tree', 'ls', '/');
+  const startCanary = async () => {
+    await startRollout(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
+    await waitForMember();
+  };
+  await waitForMember();
   return { admin, adminToken, member, token, readerToken, run, open, startCanary };
 }
 
