@@ -6,8 +6,9 @@
  *     no link ──dial──▶ active ──reason──▶ active + candidate ──candidate is better──▶ active
  *        ▲───closed───────┘ ▲──reason gone, or candidate failed──┘
  *
- * Invariant: the active link keeps its place in a member's queue, to be accepted or to be read, until
- * another member has accepted the client. The longer the client has waited, the less often it dials.
+ * Invariant: an active link that is waiting for its first response stays open until a candidate has
+ * connected, because closing it would lose its position in the member's backlog. Candidate dials
+ * back off as the wait grows.
  */
 import type { MemberInfo } from '../../gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../lib/backoff.js';
@@ -126,7 +127,7 @@ export class MemberConnections {
       if (!wasProcessPaused) return this.#advance();
       for (const link of [this.#active, this.#candidate])
         if (link !== undefined) link.dialedAtMs += lateMs;
-      // A dial may have completed during the pause, so decide after the next I/O.
+      // A dial may have completed during the pause. Process pending I/O before checking timeouts.
       this.#timer.fireBy(options.time.nowMs());
     });
     this.cluster = new ClusterIdentity(options);

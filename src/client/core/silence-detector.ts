@@ -42,7 +42,7 @@ export class SilenceDetector {
   #backgroundLimitMs = SILENCE_MS_MAX;
   #lastFrameAtMs = 0;
   #hasReceivedFrame = false;
-  /** True if the stream replaces a lost one, so that all other clients may be reconnecting too. */
+  /** True if the stream was opened after a connection loss, which may start a reconnect storm. */
   #isReconnect = false;
   /** True if the member has announced that its next message may take QUIET_MS_MAX. */
   #isQuiet = false;
@@ -116,7 +116,8 @@ export class SilenceDetector {
   #extend(limitMs: number): number {
     const overloadMs = OVERLOAD_FACTOR * limitMs;
     if (this.#hasReceivedFrame) return Math.min(Math.max(limitMs, 2 * this.#delayMs), overloadMs);
-    // A member cannot send `progress` for a request that it has yet to read.
+    // In a reconnect storm, the first request can wait unread in the member's socket buffer. The
+    // member sends no `progress` message until it reads the request, so use the longer timeout.
     const minMs = this.#isReconnect ? overloadMs : limitMs;
     return Math.min(Math.max(minMs, 2 * this.#delayMs), QUIET_MS_MAX + limitMs);
   }

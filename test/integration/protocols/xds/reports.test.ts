@@ -49,7 +49,7 @@ async function setUp() {
     }
   }
   const open = (credential = token) => new LrsClient(member.xds!, credential);
-  /** A linearizable read. The member interprets a report by its own state, and may be a follower. */
+  /** Waits, by a linearizable read, until the member has applied all earlier writes. */
   const waitForMember = () => run('tree', 'ls', '/');
   const startCanary = async () => {
     await startRollout(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
