@@ -174,6 +174,11 @@ class CachedView {
   #publishedTag = '';
   #builtAtMs = Number.NEGATIVE_INFINITY;
   #pauseMs = UI_REFRESH_INTERVAL_MS;
+  /**
+   * CPU time of the previous build. A view's cost is the minimum of two builds, because one sample
+   * can be far too high: the first build includes JIT compilation and waits for the other members.
+   */
+  #previousCpuMs = 0;
   /** The fingerprint of the inputs of the last build. */
   #inputFingerprint = '';
   #cancelTimer: Cancel | undefined;
@@ -290,10 +295,10 @@ class CachedView {
     try {
       const view = await VIEW_BUILDERS[request.name](source, request.query);
       const builtView = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
-      this.#pauseMs = Math.max(
-        UI_REFRESH_INTERVAL_MS,
-        cpuTimeSinceMs(cpuBefore) * getPauseFactor(),
-      );
+      const cpuMs = cpuTimeSinceMs(cpuBefore);
+      const costMs = Math.min(cpuMs, this.#previousCpuMs);
+      this.#previousCpuMs = cpuMs;
+      this.#pauseMs = Math.max(UI_REFRESH_INTERVAL_MS, costMs * getPauseFactor());
       return builtView;
     } finally {
       source.close();

@@ -2,7 +2,7 @@
  * Tests the cache of views (the data for web UI pages). An expensive view is computed only once,
  * however many clients request it during the computation.
  */
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../src/protocols/http/limits.js';
@@ -70,6 +70,43 @@ test("a subscriber receives a new version of a view even if another client's req
   viewCache.close();
   close();
   await member.delete('/services/web/instances/asked-for');
+});
+
+test.for<[name: string, buildsMs: number[], pausesMs: number[]]>([
+  ['a cold first build does not delay', [900, 3], [500, 500]],
+  ['one slow build does not delay', [3, 900, 3], [500, 500, 500]],
+  ['repeated slow builds delay', [90, 90, 3], [500, 3_000, 500]],
+])('%s the next refresh of a view', async ([, buildsMs, pausesMs]) => {
+  const { service } = member.harness.member;
+  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
+  let nowMs = 0;
+  const timers = new Map<() => void, number>();
+  const after = (ms: number, run: () => void) => {
+    timers.set(run, ms);
+    return () => void timers.delete(run);
+  };
+  const deps = { ...createEnvironment(systemTime), nowMs: () => nowMs, after };
+  const cpuUsage = vi.spyOn(process, 'cpuUsage');
+  const viewCache = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  onTestFinished(() => {
+    cpuUsage.mockRestore();
+    viewCache.close();
+    close();
+  });
+  const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
+  const viewRequest: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
+  let build: () => unknown = () =>
+    viewCache.subscribe(viewRequest, { onView: () => {}, fail: () => {} });
+  for (const [i, buildMs] of buildsMs.entries()) {
+    cpuUsage.mockReturnValue({ user: 1_000 * buildMs, system: 0 });
+    nowMs += 60_000;
+    timers.clear();
+    build();
+    await viewCache.get(viewRequest);
+    await new Promise(setImmediate);
+    expect([...timers.values()].map(Math.round)).toEqual([pausesMs[i]]);
+    build = [...timers.keys()][0]!;
+  }
 });
 
 test('a client that requests hundreds of different views gets OVERLOADED, while other clients are still served', async () => {
