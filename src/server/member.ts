@@ -470,6 +470,9 @@ export class Member implements Service, TransportHandler {
     const { logger, installer } = this.#deps;
     installer.install(installRequest).then(
       (installedCheckpoint) => {
+        const { index } = installedCheckpoint.meta.snapshot;
+        const fields = { from: installRequest.from, index, bytes: installer.receivedBytes };
+        logger.info(fields, 'installed a checkpoint, because the leader had compacted its log');
         this.#pendingInstall = installedCheckpoint;
         this.#switchToInstalledState();
       },
