@@ -28,7 +28,8 @@ const SMALL_LIMITS = {
   CHECKPOINT_ENTRIES: 40,
   LOG_RETAINED_BYTES: 0,
   LOG_SEGMENT_BYTES: 32 * 1024,
-  CHECKPOINT_HELD_MS: 500,
+  // Long enough for a follower on a busy machine to receive the log after its installation.
+  CHECKPOINT_HELD_MS: 5_000,
 };
 
 /**

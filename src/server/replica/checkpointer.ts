@@ -21,6 +21,7 @@ import type { RowSlice } from '../../storage/state-database.js';
 import type { LogStore } from '../../storage/wal.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
 import { CHECKPOINT_HELD_LOG_BYTES_MAX } from '../limits.js';
+import type { Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
 import type { Applier } from './log-applier.js';
 
@@ -37,7 +38,8 @@ export interface CheckpointerOptions {
 interface CheckpointSources {
   readonly state: { readonly tree: Tree };
   readonly applier: Pick<Applier, 'meta' | 'time'>;
-  readonly raft: Pick<Raft, 'trimmedIndex' | 'trim'>;
+  readonly raft: Pick<Raft, 'trimmedIndex' | 'trim' | 'followers'>;
+  readonly peers: Pick<Peers, 'isReachable'>;
 }
 
 /** Number of rows encoded and written per slice, which takes a few milliseconds. */
@@ -179,7 +181,8 @@ export class Checkpointer {
     return clock.nowMs() - this.#lastAtMs >= tuning.checkpointIntervalMs;
   }
 
-  async #takeCheckpoint({ state, applier, raft }: CheckpointSources): Promise<void> {
+  async #takeCheckpoint(sources: CheckpointSources): Promise<void> {
+    const { state, applier, raft } = sources;
     const { store, log, clock } = this.#options;
     const startedMs = clock.nowMs();
     const { tree } = state;
@@ -197,7 +200,7 @@ export class Checkpointer {
     this.#lastAtMs = clock.nowMs();
     const { taken } = this.#stats;
     this.#stats = { taken: taken + 1, tookMs: this.#lastAtMs - startedMs, bytes };
-    await this.#unpinStale();
+    await this.#unpinStale(sources);
     const trimPoint = this.#retention.takeTrimPoint(Math.min(...this.#pinned.keys()));
     if (trimPoint === undefined || trimPoint.index <= raft.trimmedIndex) return;
     await log.trim(trimPoint);
@@ -232,10 +235,20 @@ export class Checkpointer {
     return existingPin;
   }
 
-  async #unpinStale(): Promise<void> {
-    const sinceMs = this.#options.clock.nowMs() - CHECKPOINT_HELD_MS;
+  /**
+   * Releases the checkpoints that are no longer in use. A follower uses one until it has installed
+   * it, which can be long after the last chunk. If the log after it were compacted by then, the
+   * follower would have to fetch again, and might never catch up.
+   */
+  async #unpinStale({ raft, peers }: CheckpointSources): Promise<void> {
+    const nowMs = this.#options.clock.nowMs();
+    const isInstalling = raft.followers.some(
+      ({ id, mode }) => mode === 'snapshot' && peers.isReachable(id, nowMs),
+    );
+    const sinceMs = nowMs - CHECKPOINT_HELD_MS;
     const isLogTooLarge = this.#options.log.sizeBytes > CHECKPOINT_HELD_LOG_BYTES_MAX;
     for (const [index, pinnedSnapshot] of [...this.#pinned]) {
+      if (isInstalling) pinnedSnapshot.usedAtMs = nowMs;
       if (pinnedSnapshot.usedAtMs > sinceMs && !isLogTooLarge) continue;
       this.#pinned.delete(index);
       pinnedSnapshot.isDropped = true;

@@ -6,6 +6,7 @@
 
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { asMemberId, NO_INDEX } from '../../../src/model/id-types.js';
 import { Checkpointer } from '../../../src/server/replica/checkpointer.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
 import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
@@ -56,6 +57,33 @@ test('a checkpoint transfer that has been idle for too long fails and must resta
   await expect(chunks.next()).rejects.toThrow();
 });
 
+test.for([
+  { isReachable: true, isRetained: true },
+  { isReachable: false, isRetained: false },
+])(
+  'while a follower installs a fetched checkpoint, the log after it is retained: %o',
+  async ({ isReachable, isRetained }) => {
+    const { write, consider, fetch, pass, trimmedIndex, setInstalling } = await setUp();
+    write('/a');
+    await consider();
+    const chunks = fetch();
+    while ((await chunks.next()).done !== true);
+    const writeAndCheckpoint = async (path: string) => {
+      pass(SLOW_MS);
+      write(path);
+      await consider();
+    };
+    setInstalling({ isReachable });
+    await writeAndCheckpoint('/b');
+    const fetchedIndex = trimmedIndex();
+    for (const path of ['/c', '/d', '/e']) await writeAndCheckpoint(path);
+    expect(trimmedIndex() === fetchedIndex).toBe(isRetained);
+    setInstalling(undefined);
+    for (const path of ['/f', '/g']) await writeAndCheckpoint(path);
+    expect(trimmedIndex()).toBeGreaterThan(fetchedIndex);
+  },
+);
+
 function rethrow(error: unknown): void {
   throw error;
 }
@@ -88,8 +116,28 @@ async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     tuning: { ...DEFAULT_TUNING, logRetainedBytes: 0, ...tuning },
     loaded: { ...solo.core.parts.applier.meta, index: solo.core.raft.trimmedIndex },
   });
+  let installing: { readonly isReachable: boolean } | undefined;
+  const { raft } = solo.core;
+  const follower = { id: asMemberId('follower'), matchIndex: NO_INDEX };
+  const sources = {
+    ...solo.core.parts,
+    peers: { isReachable: () => installing?.isReachable === true },
+    raft: {
+      trim: raft.trim.bind(raft),
+      get trimmedIndex() {
+        return raft.trimmedIndex;
+      },
+      get followers() {
+        return installing === undefined ? [] : [{ ...follower, mode: 'snapshot' as const }];
+      },
+    },
+  };
   return {
     log,
+    trimmedIndex: () => raft.trimmedIndex,
+    setInstalling: (value: typeof installing): void => {
+      installing = value;
+    },
     taken: () => checkpointer.stats.taken,
     write: (path: string): void => {
       const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
@@ -98,11 +146,11 @@ async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     },
     /** Starts a checkpoint if one is due, and waits for it to finish. */
     consider: async (): Promise<void> => {
-      checkpointer.maybeCheckpoint(solo.core.parts, rethrow);
+      checkpointer.maybeCheckpoint(sources, rethrow);
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
     },
     checkpoint: async (): Promise<void> => {
-      checkpointer.maybeCheckpoint(solo.core.parts, rethrow);
+      checkpointer.maybeCheckpoint(sources, rethrow);
       await checkpointer.suspend();
       checkpointer.installed({ ...solo.core.parts.applier.meta });
     },
