@@ -472,7 +472,7 @@ export class Member implements Service, TransportHandler {
       (installedCheckpoint) => {
         const { index } = installedCheckpoint.meta.snapshot;
         const fields = { from: installRequest.from, index, bytes: installer.receivedBytes };
-        logger.info(fields, 'installed a checkpoint, because the leader had compacted its log');
+        logger.info(fields, 'installed a checkpoint from the leader');
         this.#pendingInstall = installedCheckpoint;
         this.#switchToInstalledState();
       },
