@@ -236,9 +236,9 @@ export class Checkpointer {
   }
 
   /**
-   * Releases the checkpoints that are no longer in use. A follower uses one until it has installed
-   * it, which can be long after the last chunk. If the log after it were compacted by then, the
-   * follower would have to fetch again, and might never catch up.
+   * Unpins idle checkpoints, which allows log compaction. Pins do not expire while a reachable
+   * follower is installing a snapshot. Otherwise a slow follower would find its next entries
+   * compacted, and could loop on snapshot transfers.
    */
   async #unpinStale({ raft, peers }: CheckpointSources): Promise<void> {
     const nowMs = this.#options.clock.nowMs();

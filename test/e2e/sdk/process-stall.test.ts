@@ -17,8 +17,8 @@ test('a client keeps its connection and session after its own process stalls dur
   const client = connect(cluster.endpoints, { logger });
   onTestFinished(() => client.close());
   const session = await client.session({ timeoutMs: 30_000 });
-  // Keep the connection in use. A member pings an idle one, and rightly closes it if that ping
-  // falls into the stall.
+  // Keep the connection busy. The member pings idle connections, and its keepalive timeout (5 s)
+  // is shorter than the stall.
   const reader = setInterval(() => client.get('/').catch((error) => warn({}, `${error}`)), 1_700);
   onTestFinished(() => clearInterval(reader));
   await stallAtPing(cluster.endpoints[0]!, 8_000);

@@ -175,8 +175,8 @@ class CachedView {
   #builtAtMs = Number.NEGATIVE_INFINITY;
   #pauseMs = UI_REFRESH_INTERVAL_MS;
   /**
-   * CPU time of the previous build. A view's cost is the minimum of two builds, because one sample
-   * can be far too high: the first build includes JIT compilation and waits for the other members.
+   * Process CPU time during the previous build. The cost estimate is the minimum of the last two
+   * samples, because a sample can include JIT compilation and unrelated work.
    */
   #previousCpuMs = 0;
   /** The fingerprint of the inputs of the last build. */
