@@ -80,7 +80,7 @@ export class NodeValue<T> implements api.Value<T> {
       time: deps.time,
       read: () => deps.read(path),
       onResult: (node) => this.#onRead(node),
-      isNeeded: () => this.#isAbsenceUnconfirmed,
+      isNeeded: () => this.#isAbsenceUnconfirmed && !this.#isStale,
     });
     this.#watch = deps.watch(path, signal);
     this.#watch.deliverTo({
@@ -186,6 +186,7 @@ export class NodeValue<T> implements api.Value<T> {
       case 'live':
         this.#isStale = false;
         this.#publish();
+        if (this.#isAbsenceUnconfirmed) this.#absenceCheck.start();
         return;
       default:
         if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs() - event.ageMs;

@@ -98,7 +98,7 @@ export class ServiceCache {
       time: deps.time,
       read: () => deps.read(service),
       onResult: (list) => this.#onRead(list),
-      isNeeded: () => this.#isEmpty,
+      isNeeded: () => this.#needsEmptyCheck,
     });
     this.snapshots = new ObservableValue(this.#buildSnapshot());
     this.#diskCacheHandle = deps.diskCache?.open({
@@ -342,7 +342,13 @@ export class ServiceCache {
     if (!isUnchanged || !hasSameSettings || publishedState !== snapshot.state)
       this.snapshots.set(snapshot);
     this.#diskCacheHandle?.markDirty();
-    if (this.#isEmpty && this.#cacheState.source.type !== 'confirmed') this.#emptyCheck.start();
+    if (this.#needsEmptyCheck) this.#emptyCheck.start();
+  }
+
+  /** Without a leader the read would fail, and add load to a cluster that is recovering. */
+  get #needsEmptyCheck(): boolean {
+    const { source, isStale } = this.#cacheState;
+    return this.#isEmpty && source.type !== 'confirmed' && !isStale;
   }
 
   get #isFromCluster(): boolean {
@@ -488,11 +494,7 @@ export function reduceCacheState(state: CacheState, event: CacheEvent): CacheSta
     case 'live':
       return { ...state, isStale: false, hasSeenLeader: true };
     case 'stale':
-      return {
-        ...state,
-        isStale: true,
-        source: source.type === 'confirmed' ? WATCH_SOURCE : source,
-      };
+      return { ...state, isStale: true };
     case 'closed':
       return { ...state, isClosed: true };
     default:

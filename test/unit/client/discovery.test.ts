@@ -222,6 +222,31 @@ describe('an empty instance list', () => {
     expect([discovery.state, discovery.instances.length]).toEqual(['CONFIRMED_EMPTY', 0]);
   });
 
+  test('an outage costs no further read for a service that is confirmed to be empty', async () => {
+    const { discovery, watch, reads } = setUp();
+    watch.receive(snapshot(5, []));
+    reads[0]!.resolve({ instances: [], revision: 6 });
+    await settle();
+    watch.markStale(2_000);
+    expect(discovery.state).toBe('STALE');
+    watch.confirm(8);
+    expect([discovery.state, reads.length]).toEqual(['CONFIRMED_EMPTY', 1]);
+  });
+
+  test('the read that confirms an empty list is not retried until the watch has a leader again', async () => {
+    const { discovery, time, watch, reads } = setUp();
+    watch.receive(snapshot(5, []));
+    watch.markStale(2_000);
+    reads[0]!.reject(new RollcallError('UNAVAILABLE', 'not now'));
+    await settle();
+    await time.advance(10_000);
+    expect(reads.length).toBe(1);
+    watch.confirm(8);
+    reads[1]!.resolve({ instances: [], revision: 8 });
+    await settle();
+    expect(discovery.state).toBe('CONFIRMED_EMPTY');
+  });
+
   test('a list emptied by leave events takes effect immediately and is then confirmed by a read', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));

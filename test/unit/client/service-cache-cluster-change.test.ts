@@ -53,6 +53,7 @@ test('when the cluster is replaced, an empty read result from the old cluster do
   const { known, watch, replaceCluster, reads, time } = startLiveView('abc');
   replaceCluster();
   watch.receive(snapshot(1, []));
+  watch.confirm(2);
   await time.advance(3_100);
   reads[0]!.resolve({ instances: [], revision: 95, clusterEpoch: 'c1.1' });
   await settle();

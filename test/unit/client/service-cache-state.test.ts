@@ -63,7 +63,7 @@ test.each<[keyof typeof UPDATES, string]>([
   ['a non-empty read', 'view saved view view view view'],
   ['a restored list', 'restored restored restored restored restored restored'],
   ['a leader confirmation', 'none saved view unconfirmed confirmed restored'],
-  ['a loss of the leader', 'none saved view unconfirmed view restored'],
+  ['a loss of the leader', 'none saved view unconfirmed confirmed restored'],
 ])('the service cache switches to the expected data source after %s', (update, expectedSources) => {
   const nextStates = Object.values(SOURCES).map((source) =>
     reduceCacheState({ ...INITIAL_CACHE_STATE, source }, UPDATES[update]),
