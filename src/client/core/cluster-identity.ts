@@ -8,7 +8,12 @@
 
 import type { MemberInfo } from '../../gen/index.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { type ClusterEpoch, formatEpochToken, isSameEpoch } from '../../model/cluster-epoch.js';
+import {
+  type ClusterEpoch,
+  formatEpochToken,
+  isLaterEpoch,
+  isSameEpoch,
+} from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { isAbsentRole } from '../../model/membership.js';
 import { services } from '../../rpc/service-definitions.js';
@@ -240,11 +245,9 @@ export class EndpointClusterCheck {
   #finish(): void {
     if (this.#isDone) return;
     this.stop();
-    const clusterIds = new Set(
-      [...this.#epochsByEndpoint.values()].flatMap((epoch) => epoch?.clusterId ?? []),
-    );
+    const epochs = [...this.#epochsByEndpoint.values()].filter((epoch) => epoch !== undefined);
     const nowMs = this.#deps.time.nowMs();
-    if (clusterIds.size > 1)
+    if (epochs.some((epoch) => areUnrelated(epoch, epochs[0]!)))
       this.#mismatch = { error: createMismatchError(this.#epochsByEndpoint), atMs: nowMs };
     else if (this.#isConclusive) this.#mismatch = undefined;
     const hasMismatch =
@@ -253,12 +256,21 @@ export class EndpointClusterCheck {
   }
 }
 
+/** Two restores of one backup share their cluster ID and generation, but are different clusters. */
+function areUnrelated(a: ClusterEpoch, b: ClusterEpoch): boolean {
+  return !isSameEpoch(a, b) && !isLaterEpoch(a, b) && !isLaterEpoch(b, a);
+}
+
 function createMismatchError(
   epochsByEndpoint: ReadonlyMap<string, ClusterEpoch | undefined>,
 ): RollcallError {
   const descriptions = [...epochsByEndpoint].map(
-    ([endpoint, epoch]) => `${endpoint} in cluster ${epoch?.clusterId}`,
+    ([endpoint, epoch]) => `${endpoint} in cluster ${epoch && describeCluster(epoch)}`,
   );
   const text = `the endpoints belong to different clusters: ${descriptions.join(', ')}; use endpoints of a single cluster`;
   return new RollcallError('WRONG_CLUSTER', text);
+}
+
+function describeCluster({ clusterId, nonce }: ClusterEpoch): string {
+  return nonce === '' ? clusterId : `${clusterId} (restore ${nonce})`;
 }

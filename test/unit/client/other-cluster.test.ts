@@ -132,6 +132,17 @@ describe('a client whose endpoints belong to two clusters', () => {
     expect(cluster.applied).toEqual([]);
   });
 
+  test('calls fail with WRONG_CLUSTER when the endpoints belong to two restores of one backup', async () => {
+    const { tree } = start([A, B], {
+      [A]: RECOVERED_EPOCH,
+      [B]: { ...RECOVERED_EPOCH, nonce: 'n' },
+    });
+    expect(await captureError(tree.set('/x', '1'))).toMatchObject({
+      code: 'WRONG_CLUSTER',
+      message: expect.stringMatching(/restore m.*restore n/),
+    });
+  });
+
   test('a client verifies which cluster a second endpoint belongs to only if the first member reports that endpoint as unreachable', async () => {
     const { Members } = services.Cluster;
     const queriesSecondMember = async (role: string) => {
