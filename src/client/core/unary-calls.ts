@@ -140,6 +140,8 @@ class RetryingUnaryCall<Request, Response> {
   #lastRejection: RollcallError | undefined;
   /** True if the caller's deadline expired while a request was in flight. */
   #isDeadlineExceeded = false;
+  /** Each timeout doubles the time for the next attempt, because all members may be slow. */
+  #timeoutCount = 0;
 
   constructor(options: UnaryOptions, call: UnaryCall<Request, Response>, deadline: CallDeadline) {
     this.#options = options;
@@ -207,7 +209,8 @@ class RetryingUnaryCall<Request, Response> {
   async #sendOnChannel(channel: Channel, clusterEpoch?: string): Promise<UnaryResult<Response>> {
     const { method, request, kind, memberMsMax = MEMBER_TIMEOUT_MS } = this.#call;
     const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
-    const timeoutMs = kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax);
+    const timeoutMs =
+      kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax * 2 ** this.#timeoutCount);
     const previousOutcome = this.outcome;
     try {
       if (kind !== 'read') this.outcome = 'unknown';
@@ -223,6 +226,7 @@ class RetryingUnaryCall<Request, Response> {
       const mayBeApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';
       this.outcome = mayBeApplied ? 'unknown' : previousOutcome;
       const isLate = this.#deadline.limit.aborted || isRollcallError(error, 'TIMEOUT');
+      if (isLate) this.#timeoutCount++;
       if (!isLate || timeoutMs < remainingMs || !channel.isConnected)
         throw this.#withCallOutcome(error);
       this.#isDeadlineExceeded = true;

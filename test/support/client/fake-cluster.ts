@@ -140,7 +140,10 @@ export class FakeMember {
   readonly frames: Frame[] = [];
   readonly channels = new Set<FakeChannel>();
   /** Handlers for unary calls, by method path. */
-  readonly unaryHandlers = new Map<string, (request: unknown) => unknown>([
+  readonly unaryHandlers = new Map<
+    string,
+    (request: unknown, options: UnaryCallOptions) => unknown
+  >([
     [
       services.Cluster.Status.path,
       () => ({ hasQuorum: !this.hasNoLeader, disk: 'ok', corrupt: false }),
@@ -245,7 +248,7 @@ class FakeChannel implements Channel {
     const handler = member.unaryHandlers.get(path);
     if (handler === undefined)
       throw new RollcallError('UNIMPLEMENTED', 'not implemented by the fake cluster');
-    return (await handler(request)) as Response;
+    return (await handler(request, options)) as Response;
   }
 
   close(): void {

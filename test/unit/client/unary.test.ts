@@ -3,6 +3,7 @@
  * failure reports.
  */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { UnaryCallOptions } from '../../../src/client/core/channel.js';
 import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary-calls.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/service-definitions.js';
@@ -36,7 +37,10 @@ async function setUpCalls() {
   const startCall = (kind: Kind, options = {}) =>
     calls.send({ method: METHOD, request: {}, kind, memberMsMax: 30 }, options);
   const callAndSettle = (kind: Kind, options = {}) => advanceUntilSettled(startCall(kind, options));
-  const setHandler = (endpoint: string, handler: () => unknown): void => {
+  const setHandler = (
+    endpoint: string,
+    handler: (request: unknown, options: UnaryCallOptions) => unknown,
+  ): void => {
     cluster.member(endpoint).unaryHandlers.set(METHOD.path, handler);
   };
   const getRequestCounts = () =>
@@ -52,6 +56,17 @@ function failWith(
     throw new RollcallError(code, 'injected error', { outcome });
   };
 }
+
+test('a repeatable write succeeds when every member takes longer than one attempt may', async () => {
+  const { callAndSettle, setHandler } = await setUpCalls();
+  const respondSlowly = async (_: unknown, { timeoutMs }: UnaryCallOptions) => {
+    await new Promise<void>((resolve) => virtualTime.after(Math.min(timeoutMs, 50), resolve));
+    if (timeoutMs < 50) throw new RollcallError('TIMEOUT', 'timed out', { outcome: 'unknown' });
+    return { revision: 7 };
+  };
+  for (const endpoint of [A, B]) setHandler(endpoint, respondSlowly);
+  expect(await callAndSettle('repeatable')).toMatchObject({ response: { revision: 7 } });
+});
 
 describe('a unary read', () => {
   test.each(['down', 'hung'])(
