@@ -127,9 +127,16 @@ export class JwtAuthenticator {
     const issuer = await this.#findIssuer(presentedToken);
     if (issuer instanceof RollcallError) return issuer;
     const issuerKeys = this.#getIssuerKeys(issuer.rule);
+    const earlierRefresh = issuerKeys.pendingRefresh;
     const { current } = issuerKeys;
     const result = current && (await this.#verify(presentedToken, issuer, current));
     if (result !== undefined) return result;
+    // A fetch that began before this request may have the key, but cannot prove that there is none.
+    const earlierKeys = await earlierRefresh;
+    if (typeof earlierKeys === 'function') {
+      const earlierResult = await this.#verify(presentedToken, issuer, earlierKeys);
+      if (earlierResult !== undefined) return earlierResult;
+    }
     // No keys are cached yet, or the issuer has rotated to a new key.
     const keys = await issuerKeys.refresh();
     if (keys instanceof RollcallError) return keys;
@@ -313,6 +320,10 @@ class IssuerKeys {
     if (!isInlineKeySet(this.#rule.keys) && this.#deps.nowMs() - this.#lastFetchAtMs > JWKS_AGE_MS)
       void this.refresh();
     return this.#keySet;
+  }
+
+  get pendingRefresh(): Promise<JWTVerifyGetKey | RollcallError> | undefined {
+    return this.#pendingRefresh;
   }
 
   /**

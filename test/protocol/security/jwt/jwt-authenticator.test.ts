@@ -4,7 +4,7 @@
  */
 import { createPublicKey } from 'node:crypto';
 import { SignJWT, UnsecuredJWT } from 'jose';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { IssuerRule } from '../../../../src/model/access.js';
 import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/model/limits.js';
 import { JwtAuthenticator } from '../../../../src/security/auth/jwt-authenticator.js';
@@ -211,6 +211,27 @@ test('after the issuer rotates its key, the new key is accepted and the withdraw
   expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAVAILABLE' });
   elapsedMs += 3 * SECOND;
   expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAUTHENTICATED' });
+});
+
+test('a JWT is not rejected because of a key set that was requested before it arrived', async () => {
+  const [oldToken, oldKeys] = [await issuer.sign(), issuer.keys];
+  await issuer.rotate('second');
+  const newToken = await issuer.sign();
+  issuers = new Map([['corp', ruleWith({ keys: `${issuer.url}/keys` })]]);
+  let respond = (_: Response): void => {};
+  const fetchKeys = vi.spyOn(globalThis, 'fetch').mockReturnValue(
+    new Promise((resolve) => {
+      respond = resolve;
+    }),
+  );
+  onTestFinished(() => fetchKeys.mockRestore());
+  const first = authenticator.identify(oldToken);
+  await vi.waitUntil(() => fetchKeys.mock.calls.length > 0);
+  const second = authenticator.identify(newToken);
+  await new Promise(setImmediate);
+  respond(Response.json(oldKeys));
+  expect(await first).toMatchObject({ identity: 'jwt:corp:web' });
+  expect(await second).toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 /**
