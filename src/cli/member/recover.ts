@@ -154,9 +154,19 @@ function describeLosses({ summaries, selected }: Recovery, now: number): string[
     lines.push('no acknowledged write is lost: every majority includes one of these directories');
     lines.push('recovery is not needed if you can start these members as they are');
   } else {
-    const names = missingVoters.map(({ name }) => name).join(' and ');
+    const others = missingVoters.filter(({ id }) => id !== selected.memberId);
+    const names = others.map(({ name }) => name).join(' and ');
+    const source =
+      others.length < missingVoters.length
+        ? ''
+        : ` that ${names} acknowledged without ${selected.name}`;
+    lines.push(`possibly lost: writes after ${describeTime(selected.time, now)}${source}`);
+  }
+  for (const { name, directory, damage, commitIndex } of summaries) {
+    const lostCount = commitIndex - selected.last.index;
+    if (damage === undefined || lostCount <= 0) continue;
     lines.push(
-      `possibly lost: writes after ${describeTime(selected.time, now)} that ${names} acknowledged without ${selected.name}`,
+      `lost: at least ${lostCount} of the entries that ${name} had committed, because no part of a damaged log is used: keep ${directory}`,
     );
   }
   const uncommittedCount = selected.last.index - selected.commitIndex;

@@ -52,3 +52,14 @@ test('the recovery report warns of possible data loss unless intact data directo
 test('the report of a completed recovery lists the next commands to run', () => {
   expect(formatRecoveryReport([makeSurvivor('r1')], false)).toMatchSnapshot();
 });
+
+test('the recovery report says how many committed entries of a damaged log are lost', () => {
+  const damaged = { damage: 'log segment 1: wrong checksum', commitIndex: 57 };
+  const report = formatRecoveryReport([makeSurvivor('r1'), makeSurvivor('r2', damaged)]);
+  expect(report).toMatch(/lost: at least 27 of the entries that r2 had committed.*keep \/r2/);
+});
+
+test('the recovery report does not say that the selected member wrote without itself', () => {
+  const report = formatRecoveryReport([makeSurvivor('r1', { damage: 'log segment 1: torn' })]);
+  expect(report).toMatch(/^possibly lost: writes after [\d:]+$/m);
+});
