@@ -87,6 +87,11 @@ export interface Heartbeat extends RaftMessageHeader {
    * the two logs do not overlap.
    */
   readonly termStartIndex: Index;
+  /**
+   * An index that the receiver has acknowledged although the leader's log ended before it, or 0. It
+   * reveals a fork in which both histories use the same term.
+   */
+  readonly excessIndex: Index;
   readonly round: number;
 }
 
@@ -105,6 +110,8 @@ export interface ReadResponse extends RaftMessageHeader {
   readonly type: 'readResponse';
   readonly id: number;
   readonly index: Index;
+  /** The leader's last index, for barrier reads. It is not known to be committed. */
+  readonly lastIndex: Index;
 }
 
 /**

@@ -183,7 +183,7 @@ export function reportInstalled(state: ConsensusState): void {
 }
 
 export function stepReadResponse(state: ConsensusState, response: ReadResponse): void {
-  state.outbox.confirmReads(state.forwarded.takeResolved(response.id), response.index);
+  state.outbox.confirmReads(state.forwarded.takeResolved(response.id), response);
 }
 
 /**

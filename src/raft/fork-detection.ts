@@ -6,7 +6,7 @@
  * duplicated and reordered messages cannot produce one.
  */
 import { type Index, NO_INDEX, type Term } from '../model/id-types.js';
-import type { Append, RaftMessage } from '../model/raft-messages.js';
+import type { Append, Heartbeat, RaftMessage } from '../model/raft-messages.js';
 import { isWellFormed } from './follower.js';
 import { lastIndexOfBatch } from './log.js';
 import type { ConsensusState } from './state.js';
@@ -38,7 +38,7 @@ export function findContradiction(
       // The leader may announce an entry that is committed only once this member stores it.
       return checkEntry(state, message.index, message.indexTerm, false);
     case 'heartbeat':
-      return checkEntry(state, message.termStartIndex, term, true);
+      return checkEntry(state, message.termStartIndex, term, true) ?? checkExcess(state, message);
     case 'installSnapshot':
       return (
         checkEntry(state, message.termStartIndex, term, true) ??
@@ -58,6 +58,16 @@ const LEADER_MESSAGES: ReadonlySet<RaftMessage['type']> = new Set([
   'heartbeat',
   'installSnapshot',
 ]);
+
+/** Only the leader creates the entries of its term, so it cannot lack one. */
+function checkExcess(
+  { log }: ConsensusState,
+  { excessIndex, term }: Heartbeat,
+): Contradiction | undefined {
+  if (excessIndex === NO_INDEX || log.termAt(excessIndex) !== term) return undefined;
+  const reason = `this member has entry ${excessIndex} of term ${term}, but the leader of that term has not`;
+  return { reason, isFork: true };
+}
 
 /** Terms never decrease within a log, so it is enough to check both ends of each batch. */
 function checkAppend(state: ConsensusState, append: Append): Contradiction | undefined {

@@ -185,7 +185,9 @@ function stepAppendResponse(
   const { log } = state;
   markActive(state, progress, response.round);
   if (response.accepted) {
-    if (response.index <= log.lastIndex) progress.accepted(response.index, log.trimmed.index);
+    const isInLog = response.index <= log.lastIndex;
+    progress.excessIndex = isInLog ? NO_INDEX : response.index;
+    if (isInLog) progress.accepted(response.index, log.trimmed.index);
     return;
   }
   progress.rejected(response.index, log.lastIndexWithin(response.hintIndex, response.hintTerm));
@@ -333,10 +335,11 @@ function maybeConfirmReads(state: ConsensusState, leader: Leader): void {
     }),
   );
   if (round === undefined) return;
-  const { index } = round;
+  const indexes = { index: round.index, lastIndex: state.log.lastIndex };
   for (const { from, id } of round.tickets) {
-    if (from === undefined) outbox.confirmReads([id], index);
-    else outbox.send({ type: 'readResponse', from: self, to: from, term: state.term, id, index });
+    if (from === undefined) outbox.confirmReads([id], indexes);
+    else
+      outbox.send({ type: 'readResponse', from: self, to: from, term: state.term, id, ...indexes });
   }
 }
 
@@ -540,6 +543,7 @@ function sendHeartbeats(state: ConsensusState, leader: Leader): void {
       term,
       commitIndex,
       termStartIndex: getTermStartIndex(state),
+      excessIndex: progress.excessIndex,
       round: leader.reads.latestRound,
     });
   }

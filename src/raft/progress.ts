@@ -24,6 +24,8 @@ export class Progress {
    * The highest commit index sent to the follower, capped at the last entry that was sent to it.
    */
   sentCommit: Index = NO_INDEX;
+  /** The last index that the follower acknowledged beyond the end of the leader's log, or 0. */
+  excessIndex: Index = NO_INDEX;
   /** True if clients read from this follower, so that it is notified of new commits immediately. */
   hasReaders = true;
   /**

@@ -343,6 +343,8 @@ export const RAFT_LIMITS_DEFAULT: RaftLimits = {
 export interface ConfirmedRead {
   readonly id: number;
   readonly index: Index;
+  /** The leader's last index when it confirmed the read. */
+  readonly lastIndex: Index;
 }
 
 export interface SnapshotInstallRequest {
@@ -396,8 +398,8 @@ class Outbox {
     this.#afterPersist = [];
   }
 
-  confirmReads(ids: readonly number[], index: Index): void {
-    for (const id of ids) this.#reads.push({ id, index });
+  confirmReads(ids: readonly number[], { index, lastIndex }: Omit<ConfirmedRead, 'id'>): void {
+    for (const id of ids) this.#reads.push({ id, index, lastIndex });
   }
 
   failReads(ids: readonly number[]): void {

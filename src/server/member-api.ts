@@ -389,7 +389,12 @@ export interface ShareSessionRequest extends RequestBase {
 export interface ReadRequest extends RequestBase {
   readonly type: 'read';
   readonly query: Query;
-  readonly consistency: 'linearizable' | 'session';
+  /**
+   * A barrier read is linearizable, and also waits for the leader's uncommitted entries. Use it
+   * before acknowledging a write without a log entry: an earlier write that has timed out could
+   * otherwise commit afterwards (guarantee C8).
+   */
+  readonly consistency: 'linearizable' | 'barrier' | 'session';
   /**
    * For session reads: the minimum revision that the member must have applied. It is ignored if the
    * cluster never reached it.
@@ -561,6 +566,8 @@ export interface MemberAddresses {
 
 export interface LeaderContact {
   readonly hasQuorum: boolean;
+  /** True if too many disks hang for any member to commit, so that failover is useless. */
+  readonly isQuorumHung: boolean;
   /** Undefined if this member knows no leader. */
   readonly leader: 'self' | 'other' | undefined;
   /** Time since a leader with a quorum last confirmed this member, or else since it started. */

@@ -437,7 +437,7 @@ export class Core {
       persists.push({ token, write, sendAfter: sendAfterPersist });
     }
     applier.add(ready.committed);
-    for (const { id, index } of ready.reads) rounds.onResponse(id, index);
+    for (const { id, index, lastIndex } of ready.reads) rounds.onResponse(id, index, lastIndex);
     for (const id of ready.readsFailed) rounds.failed(id);
   }
 

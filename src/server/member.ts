@@ -220,6 +220,7 @@ export class Member implements Service, TransportHandler {
     const leader = raft.leader === this.#self ? 'self' : 'other';
     return {
       hasQuorum,
+      isQuorumHung: this.core.parts.disks.isQuorumHung,
       leader: raft.leader === undefined ? undefined : leader,
       ageMs: Math.min(confirmationAgeMs, this.#deps.clock.nowMs() - this.#startedAtMs),
     };

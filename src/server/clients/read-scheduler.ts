@@ -71,7 +71,7 @@ export class ReadScheduler {
 
   add(slot: Slot, request: ReadRequest): void {
     this.track(slot);
-    const isLinearizable = request.consistency === 'linearizable';
+    const isLinearizable = request.consistency !== 'session';
     if (!isLinearizable) this.#waitForIndex(slot, request.minRevision);
     if (isLinearizable || request.minRevision > this.#deps.state.tree.revision)
       this.#awaitingRound.push(slot);
@@ -146,9 +146,9 @@ export class ReadScheduler {
     this.#lastBatch = slots;
     this.#lastBatchRound = rounds.startedCount;
     this.#roundBatches.add(slots);
-    rounds.enqueue((index) => {
+    rounds.enqueue((index, lastIndex) => {
       this.#roundBatches.delete(slots);
-      for (const slot of slots) this.#onReadIndex(slot, index);
+      for (const slot of slots) this.#onReadIndex(slot, index, lastIndex);
     });
   }
 
@@ -157,14 +157,17 @@ export class ReadScheduler {
    * from this cluster epoch, so it is ignored: a read proceeds without it, and a watch restarts
    * with a resync.
    */
-  #onReadIndex(slot: Slot, index: Revision): void {
+  #onReadIndex(slot: Slot, index: Revision, lastIndex: Index): void {
     const { work } = slot;
     if (work?.type === 'watch') {
       const start = getStartRevision(work);
       if (start > index) slot.work = { ...work, start: 'epochChanged' };
       this.#waitForIndex(slot, Math.min(start, index));
     } else if (work?.consistency !== 'session') {
-      this.#waitForIndex(slot, index);
+      this.#waitForIndex(
+        slot,
+        work?.consistency === 'barrier' ? Math.max(index, lastIndex) : index,
+      );
     } else if (work.minRevision > index) {
       slot.work = { ...work, minRevision: index };
       this.#waitForIndex(slot, index);
@@ -455,8 +458,11 @@ export class ReadIndexHeap {
   }
 }
 
-/** Called once with the read index. The requesting client may have disconnected by then. */
-type ReadIndexCallback = (index: Index) => void;
+/**
+ * Called once with the read index and the leader's last index. The requesting client may have
+ * disconnected by then.
+ */
+type ReadIndexCallback = (index: Index, lastIndex: Index) => void;
 
 /**
  * Batches Raft ReadIndex requests, in which the leader confirms its leadership with a quorum and
@@ -506,11 +512,11 @@ export class ReadIndexRounds {
     return true;
   }
 
-  onResponse(id: number, index: Index): void {
+  onResponse(id: number, index: Index, lastIndex: Index): void {
     if (id < this.#firstId) return;
     const callbacks = this.#currentRoundCallbacks;
     this.#currentRoundCallbacks = [];
-    for (const callback of callbacks) callback(index);
+    for (const callback of callbacks) callback(index, lastIndex);
   }
 
   /** Time at which the in-flight ReadIndex round is due for a retry, or Infinity if none is. */

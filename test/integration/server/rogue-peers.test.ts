@@ -136,6 +136,7 @@ function buildBogusMessages(from: string, to: string, term: number): PeerMessage
       type: 'heartbeat',
       commitIndex: hugeIndex,
       termStartIndex: hugeIndex,
+      excessIndex: hugeIndex,
       round: 2 ** 40,
     },
     { ...envelope, type: 'heartbeatResponse', round: 2 ** 40 },
@@ -167,7 +168,7 @@ function buildBogusMessages(from: string, to: string, term: number): PeerMessage
     },
     { ...envelope, type: 'voteResponse', pre: false, granted: true },
     { ...envelope, type: 'timeoutNow' },
-    { ...envelope, type: 'readResponse', id: 1, index: hugeIndex },
+    { ...envelope, type: 'readResponse', id: 1, index: hugeIndex, lastIndex: hugeIndex },
   ];
   const session = { session: asSessionId(2 ** 50), epoch: 2 ** 30 };
   return [

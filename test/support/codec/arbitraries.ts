@@ -149,12 +149,18 @@ export function anyRaftMessage(): fc.Arbitrary<RaftMessage> {
     fc.record({
       ...envelope('heartbeat'),
       termStartIndex: anyIndex(),
+      excessIndex: anyIndex(),
       commitIndex: anyIndex(),
       round,
     }),
     fc.record({ ...envelope('heartbeatResponse'), round }),
     fc.record({ ...envelope('readRequest'), id: fc.nat() }),
-    fc.record({ ...envelope('readResponse'), id: fc.nat(), index: anyIndex() }),
+    fc.record({
+      ...envelope('readResponse'),
+      id: fc.nat(),
+      index: anyIndex(),
+      lastIndex: anyIndex(),
+    }),
     fc.record({
       ...envelope('installSnapshot'),
       termStartIndex: anyIndex(),

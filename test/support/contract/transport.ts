@@ -110,6 +110,7 @@ export function heartbeat(from: MemberId, to: MemberId, round = 1): PeerMessage 
     message: {
       type: 'heartbeat',
       termStartIndex: asIndex(0),
+      excessIndex: asIndex(0),
       from,
       to,
       term: asTerm(1),

@@ -46,7 +46,12 @@ export function createFakeMemberContext(
     revision: 0,
     access: ALLOW_ALL_AUTHORIZER,
     status: () => ({ self: { name: 'r1' }, ...status }) as ServiceStatus,
-    leaderContact: () => ({ hasQuorum: status.hasQuorum === true, leader: undefined, ageMs: 0 }),
+    leaderContact: () => ({
+      hasQuorum: status.hasQuorum === true,
+      isQuorumHung: false,
+      leader: undefined,
+      ageMs: 0,
+    }),
     members: () => [],
     callers: () => {
       throw new Error('the fake member cannot list subscribers');

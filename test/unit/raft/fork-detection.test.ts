@@ -33,3 +33,29 @@ test('a leader reports a fork when another member leads the same term', () => {
   send(cluster, `b→a heartbeat term=${raft.term} commit=0`);
   expect(raft.forkReason).toBeDefined();
 });
+
+test.each([
+  { term: 2, excess: 3, isFork: true },
+  { term: 2, excess: 9, isFork: false },
+  // A snapshot can bring entries of an earlier term that the leader of this one never had.
+  { term: 3, excess: 3, isFork: false },
+])(
+  'a leader of term $term that lacks acknowledged entry $excess proves a fork: $isFork',
+  ({ term, excess, isFork }) => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    send(cluster, 'a→b append term=2 prev=0@0 commit=3 1@2:x,y,z');
+    send(cluster, `a→b heartbeat term=${term} commit=0 excess=${excess}`);
+    expect(cluster.get('b').raft.forkReason !== undefined).toBe(isFork);
+  },
+);
+
+test('a leader notifies a follower that has acknowledged entries beyond the end of its log', () => {
+  const cluster = new Cluster(['a', 'b', 'c']);
+  cluster.elect('a');
+  send(cluster, `b→a appendResponse term=${cluster.get('a').raft.term} index=60`);
+  cluster.tick('a', 5);
+  const heartbeats = cluster.take().filter((message) => message.type === 'heartbeat');
+  expect(new Set(heartbeats.map(({ to, excessIndex }) => `${to} ${excessIndex}`))).toEqual(
+    new Set(['b 60', 'c 0']),
+  );
+});

@@ -189,7 +189,7 @@ describe('thesis 6: clients', () => {
     send(cluster, 'b→a heartbeatResponse term=1 round=1');
     expect(cluster.get('a').reads).toEqual([]);
     cluster.settle();
-    expect(cluster.get('a').reads).toEqual([{ id: 1, index: 1 }]);
+    expect(cluster.get('a').reads).toEqual([{ id: 1, index: 1, lastIndex: 1 }]);
   });
 
   it('6.4: heartbeats sent for a read reset the timer for periodic heartbeats', () => {
@@ -222,7 +222,7 @@ describe('thesis 6: clients', () => {
     cluster.settle();
     cluster.act('b', ({ raft }) => raft.readIndex(1));
     cluster.settle();
-    expect(cluster.get('b').reads).toEqual([{ id: 1, index: 2 }]);
+    expect(cluster.get('b').reads).toEqual([{ id: 1, index: 2, lastIndex: 2 }]);
   });
 });
 

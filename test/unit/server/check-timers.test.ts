@@ -82,7 +82,7 @@ class Leader {
       this.nowMs += stepMs;
       this.duties.tick();
       this.#rounds.startNext(this.nowMs);
-      if (this.hasQuorum) this.#rounds.onResponse(this.#round, asIndex(0));
+      if (this.hasQuorum) this.#rounds.onResponse(this.#round, asIndex(0), asIndex(0));
       this.duties.flushProposals();
       if (this.isCommitting) this.commit();
     }

@@ -48,7 +48,7 @@ class LeaderFixture {
 
   runIteration(): void {
     this.rounds.startNext(this.nowMs);
-    if (this.hasQuorum) this.rounds.onResponse(this.#round, asIndex(0));
+    if (this.hasQuorum) this.rounds.onResponse(this.#round, asIndex(0), asIndex(0));
     this.leading.flushProposals();
   }
 

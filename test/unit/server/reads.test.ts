@@ -61,10 +61,10 @@ test('linearizable reads that arrive before a read index round starts share that
     fixture.read(id, 1_000);
     fixture.turn(id);
   }
-  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0));
+  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
   fixture.turn(10);
   expect(fixture.link.client.takeDeliveries()).toEqual(['1 there']);
-  fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(0));
+  fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(0), asIndex(0));
   fixture.turn(20);
   expect(fixture.link.client.takeDeliveries()).toEqual(['2 there', '3 there']);
 });
@@ -109,7 +109,7 @@ test('applying a write that already timed out does not release a later read with
   fixture.reads.runBefore(writeSlot);
   fixture.turn(13);
   expect(client.takeDeliveries()).toEqual([]);
-  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0));
+  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
   fixture.turn(14);
   expect(client.takeDeliveries()).toEqual(['2 there']);
 });

@@ -155,7 +155,7 @@ describe('the order of responses and events', () => {
     const change = connection.open(2, 1_000);
     reads.requestReadIndex();
     rounds.startNext(0);
-    rounds.onResponse(startedRounds[0]!, asIndex(4));
+    rounds.onResponse(startedRounds[0]!, asIndex(4), asIndex(4));
     // Apply the three missing entries in one event-loop iteration. The last one is the write that
     // this connection's client is waiting for.
     fixture.applyAndPublish(create('/a/1'), create('/a/2'), create('/b'));

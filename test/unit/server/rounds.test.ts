@@ -23,7 +23,7 @@ describe('read index rounds', () => {
     rounds.enqueue((index) => results.push(`b ${index}`));
     expect(rounds.startNext(0)).toBe(true);
     expect(startedRoundIds).toHaveLength(1);
-    rounds.onResponse(startedRoundIds[0]!, asIndex(7));
+    rounds.onResponse(startedRoundIds[0]!, asIndex(7), asIndex(7));
     expect(results).toEqual(['a 7', 'b 7']);
   });
 
@@ -34,10 +34,10 @@ describe('read index rounds', () => {
     fixture.request('b');
     fixture.request('c');
     expect(fixture.rounds.startNext(1)).toBe(false);
-    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(7));
+    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(7), asIndex(7));
     expect(fixture.results).toEqual(['a 7']);
     expect(fixture.rounds.startNext(2)).toBe(true);
-    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(9));
+    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(9), asIndex(9));
     expect(fixture.results).toEqual(['a 7', 'b 9', 'c 9']);
   });
 
@@ -49,8 +49,8 @@ describe('read index rounds', () => {
     expect(fixture.startedRoundIds).toHaveLength(1);
     fixture.rounds.retry(150);
     expect(new Set(fixture.startedRoundIds).size).toBe(2);
-    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(8));
-    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(8));
+    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(8), asIndex(8));
+    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(8), asIndex(8));
     expect(fixture.results).toEqual(['a 8']);
   });
 
@@ -59,7 +59,7 @@ describe('read index rounds', () => {
     fixture.request('a');
     fixture.rounds.startNext(0);
     fixture.rounds.retry(150);
-    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(3));
+    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(3), asIndex(3));
     expect(fixture.results).toEqual(['a 3']);
   });
 
@@ -68,12 +68,12 @@ describe('read index rounds', () => {
     fixture.request('a');
     fixture.rounds.startNext(0);
     fixture.rounds.retry(150);
-    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(3));
+    fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(3), asIndex(3));
     fixture.request('b');
     fixture.rounds.startNext(160);
-    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(4));
+    fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(4), asIndex(4));
     expect(fixture.results).toEqual(['a 3']);
-    fixture.rounds.onResponse(fixture.startedRoundIds[2]!, asIndex(9));
+    fixture.rounds.onResponse(fixture.startedRoundIds[2]!, asIndex(9), asIndex(9));
     expect(fixture.results).toEqual(['a 3', 'b 9']);
   });
 

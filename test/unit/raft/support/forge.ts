@@ -75,6 +75,7 @@ const MESSAGE_BUILDERS: Partial<Record<RaftMessage['type'], (fields: Fields) => 
     type: 'heartbeat',
     ...f.address,
     termStartIndex: asIndex(f.number('start')),
+    excessIndex: asIndex(f.number('excess')),
     commitIndex: asIndex(f.number('commit')),
     round: f.number('round'),
   }),
@@ -99,6 +100,7 @@ const MESSAGE_BUILDERS: Partial<Record<RaftMessage['type'], (fields: Fields) => 
     ...f.address,
     id: f.number('id'),
     index: asIndex(f.number('index')),
+    lastIndex: asIndex(f.number('index')),
   }),
   installSnapshot: (f) => ({
     type: 'installSnapshot',

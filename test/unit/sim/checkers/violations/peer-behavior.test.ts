@@ -21,6 +21,7 @@ const TERM = asTerm(5);
 const heartbeat = (round: number): RaftMessage => ({
   type: 'heartbeat',
   termStartIndex: asIndex(0),
+  excessIndex: asIndex(0),
   from: A,
   to: B,
   term: TERM,
