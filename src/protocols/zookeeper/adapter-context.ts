@@ -2,6 +2,7 @@
 import type { CallContext } from '../../api/fault-isolation.js';
 import type { Cancel } from '../../lib/environment.js';
 import type { Revision } from '../../model/id-types.js';
+import type { Service } from '../../server/member-api.js';
 import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import type { CuratorEnabledFlag } from './curator-enabled-flag.js';
@@ -121,4 +122,10 @@ export class StaleConnectionCloser {
     if (this.#canServe()) return;
     for (const connection of [...this.#staleConnections]) connection.end();
   }
+}
+
+/** Returns whether the member has a leader with a quorum, and no other member would serve better. */
+export function canServe(service: Service): boolean {
+  const { hasQuorum, isCorrupt, self } = service.status();
+  return hasQuorum && !isCorrupt && (self.disk === 'ok' || service.leaderContact().isQuorumHung);
 }

@@ -13,10 +13,15 @@ import type { Create } from '../../model/command.js';
 import { NO_INDEX } from '../../model/id-types.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { READ } from '../../model/node.js';
-import type { Request, ServiceStatus } from '../../server/member-api.js';
+import type { Request } from '../../server/member-api.js';
 import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
-import { StaleConnectionCloser, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
+import {
+  canServe,
+  StaleConnectionCloser,
+  TrafficStats,
+  type ZooKeeperContext,
+} from './adapter-context.js';
 import { ZooKeeperConnection, type ZooKeeperTransport } from './connection.js';
 import { CuratorEnabledFlag } from './curator-enabled-flag.js';
 import { submitAsMember } from './four-letter/collect-stats.js';
@@ -52,7 +57,7 @@ export class ZooKeeperConnectionFactory {
       sessionTimeoutMsMax:
         parseDuration(maxTimeoutSetting ?? '') ?? ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
       counts: new TrafficStats(),
-      staleConnections: new StaleConnectionCloser(() => canServe(service.status()), deps),
+      staleConnections: new StaleConnectionCloser(() => canServe(service), deps),
       passwords: new PasswordThrottle(),
       connections,
       enabledFlag: this.#enabledFlag,
@@ -88,11 +93,6 @@ function countOpen({ connections }: ZooKeeperContext) {
   let watches = 0;
   for (const { watchCount } of connections) watches += watchCount;
   return { connections: connections.size, watches };
-}
-
-/** Returns whether the member has a leader with a quorum and is healthy enough to follow it. */
-function canServe({ hasQuorum, isCorrupt, self }: ServiceStatus): boolean {
-  return hasQuorum && !isCorrupt && self.disk === 'ok';
 }
 
 const RETRY_MS = 1_000;

@@ -16,7 +16,7 @@ import {
 } from '../../model/id-types.js';
 import { SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
 import type { Attachment, Delivery } from '../../server/member-api.js';
-import type { ZooKeeperContext } from './adapter-context.js';
+import { canServe, type ZooKeeperContext } from './adapter-context.js';
 import type { Identity } from './identity.js';
 import type { ConnectRequest } from './jute/messages.js';
 
@@ -40,8 +40,8 @@ export interface AcceptedClient {
 const PASSWORD_BYTES = 16;
 const NO_PASSWORD = new Uint8Array(PASSWORD_BYTES);
 /**
- * The timeout for resuming a session. After it the client tries another member, since this one may
- * be far behind.
+ * The timeout for resuming a session at a member that cannot serve, after which the client tries
+ * another. A member that can serve waits for as long as the client does, since all disks may be slow.
  */
 const RESUME_TIMEOUT_MS = 1_000;
 
@@ -85,7 +85,8 @@ export class Handshake {
         { ...commonFields, ...sessionOptions, type: 'openSession', timeoutMs: 0 },
       ]);
     } else {
-      const resumeFields = { session: asSessionId(session), timeoutMs: RESUME_TIMEOUT_MS };
+      const resumeMs = canServe(this.#context.service) ? timeoutMs : RESUME_TIMEOUT_MS;
+      const resumeFields = { session: asSessionId(session), timeoutMs: resumeMs };
       attachment.submit([{ ...commonFields, ...resumeFields, type: 'attachSession' }]);
     }
     return undefined;
