@@ -4,11 +4,13 @@
  */
 
 import type { Cancel, Clock } from '../lib/environment.js';
+import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
 import type { CommandBody } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
 import type { CheckResult } from '../model/health-check.js';
 import { NO_INDEX } from '../model/id-types.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../model/limits.js';
+import { ROOT } from '../model/path.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import type { Attachment, Delivery, Request, Service } from '../server/member-api.js';
 import type { Query } from '../server/read-query-types.js';
@@ -63,6 +65,24 @@ export async function withLocalClient<Result>(
   }
 }
 
+/**
+ * Resolves once every write that a leader has appended so far is applied or can no longer commit.
+ * A request that turns out to change nothing must wait for this, and then be evaluated again.
+ */
+export async function waitForBarrier(
+  withClient: WithLocalClient,
+  signal?: AbortSignal,
+): Promise<void> {
+  const read = (client: LocalClient) => client.read({ type: 'stat', path: ROOT }, 'barrier');
+  await withClient({ identities: [LOCAL_MEMBER_IDENTITY] }, read, signal);
+}
+
+type WithLocalClient = (
+  principal: Principal,
+  action: (client: LocalClient) => Promise<unknown>,
+  signal?: AbortSignal,
+) => Promise<unknown>;
+
 export class LocalClient implements CallSink {
   readonly #service: Service;
   readonly #attachment: Attachment;
@@ -106,9 +126,11 @@ export class LocalClient implements CallSink {
     return this.#submit({ ...request, id, timeoutMs: this.#remainingMs } as Request, id);
   }
 
-  /** Runs a linearizable query. */
-  read(query: Query): Promise<SuccessDelivery> {
-    return this.send({ type: 'read', query, consistency: 'linearizable', minRevision: NO_INDEX });
+  read(
+    query: Query,
+    consistency: 'linearizable' | 'barrier' = 'linearizable',
+  ): Promise<SuccessDelivery> {
+    return this.send({ type: 'read', query, consistency, minRevision: NO_INDEX });
   }
 
   /** Runs an API operation and returns its response message. Rejects with a RollcallError. */

@@ -14,7 +14,7 @@ import { asRevision, NO_INDEX } from '../model/id-types.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import type { ExtensionSpec, ManagedFilter, ProtocolData } from '../model/instance-extension.js';
 import type { CallContext } from './fault-isolation.js';
-import { type LocalClient, withLocalClient } from './local-client.js';
+import { type LocalClient, waitForBarrier, withLocalClient } from './local-client.js';
 import type { RequestContext } from './member-fanout.js';
 import { expectQueryResult, toRejectionError } from './operation.js';
 import { toRegisterCommand } from './registration.js';
@@ -52,6 +52,13 @@ export class ManagedInstances {
    */
   find(filter: ManagedFilter, caller: RequestContext): Promise<readonly Instance[]> {
     return withLocalClient(this.#context, caller, (client) => findInstances(client, filter));
+  }
+
+  /** Call it before the lookup of a removal that succeeds even if it finds nothing. */
+  waitForBarrier({ signal }: RequestContext): Promise<void> {
+    return waitForBarrier((principal, action) =>
+      withLocalClient(this.#context, { principal, timeoutMs: 0, signal }, action),
+    );
   }
 
   /** Returns the reason if the caller's host is in maintenance mode. */
@@ -157,12 +164,18 @@ export class ManagedInstances {
     const validationError = validateBody(body);
     if (validationError !== undefined) throw validationError;
     await withLocalClient(this.#context, caller, async (client) => {
-      const time = this.#context.deps.wallMs();
-      const response = await client.read({ type: 'previewManaged', body, time });
-      const { preview } = expectQueryResult(response, 'managedPreview');
+      const preview = async (consistency?: 'barrier') => {
+        const query = { type: 'previewManaged', body, time: this.#context.deps.wallMs() } as const;
+        return expectQueryResult(await client.read(query, consistency), 'managedPreview').preview;
+      };
+      const first = await preview();
       // A denial is left to the write, so that it is logged and counted.
-      if (preview.type === 'refused' && preview.code !== 'DENIED') throw toRejectionError(preview);
-      if (preview.type === 'unchanged' && (await restartTtls(client, body, preview.checks))) return;
+      if (first.type === 'refused' && first.code !== 'DENIED') throw toRejectionError(first);
+      // The TTLs restart first, so that they do not run out while the barrier waits for a disk.
+      if (first.type === 'unchanged' && (await restartTtls(client, body, first.checks))) {
+        // The leader refuses the heartbeat of a check that has an uncommitted change.
+        if (body.kind === 'reportCheck' || (await preview('barrier')).type === 'unchanged') return;
+      }
       await client.write(body, 0);
     });
   }

@@ -168,7 +168,9 @@ export class TtlRegistrations {
   ): Promise<Instance> {
     return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
       const spec = update?.(toStoredSpec({ instance, node }));
-      if (spec === undefined || isStored(spec, { instance, node })) await client.touch();
+      if (spec === undefined) await client.touch();
+      else if (isStored(spec, { instance, node }))
+        await renewUnchanged(client, { instance, session });
       else await client.write(toCommand(spec, false), session.lastSeq + 1);
       return instance;
     });
@@ -215,7 +217,9 @@ export class TtlRegistrations {
     }
     return this.#enqueue(target, caller, (withClient) =>
       withClient(async (client) => {
-        const { existing } = await readRegistration(client, target);
+        const existing =
+          (await readRegistration(client, target)).existing ??
+          (await readRegistration(client, target, 'barrier')).existing;
         const isOwner =
           existing &&
           isSessionOf(existing.session.name, this.#toOwner(caller.principal, existing.instance));
@@ -289,7 +293,7 @@ export class TtlRegistrations {
       const { existing, revision } = await readRegistration(client, config.spec);
       if (isUnchanged(existing, config)) {
         await joinSession(client, existing);
-        await client.touch();
+        await renewUnchanged(client, existing);
         return { instance: existing.instance, revision };
       }
       await assertAcceptable(client, config, this.#context.deps.wallMs());
@@ -373,6 +377,24 @@ async function joinSession(client: LocalClient, { session }: TtlRegistration): P
 }
 
 /**
+ * Renews a registration that is already as requested. Throws an error that causes a retry if an
+ * earlier write changes it after all. The heartbeat comes first, so that the registration does not
+ * expire while the barrier waits for a disk.
+ */
+async function renewUnchanged(
+  client: LocalClient,
+  { instance, session }: Pick<TtlRegistration, 'instance' | 'session'>,
+): Promise<void> {
+  await client.touch();
+  const { existing } = await readRegistration(client, instance, 'barrier');
+  const isUnchanged =
+    existing?.session.id === session.id &&
+    existing.session.lastSeq === session.lastSeq &&
+    existing.session.timeoutMs === session.timeoutMs;
+  if (!isUnchanged) throw new RollcallError('MOVED', 'the registration has just been changed');
+}
+
+/**
  * Performs a dry run of the registration and throws the error that it would fail with, so that no
  * session is opened in vain. Permission errors are not thrown here; the real registration reports
  * them, so that they are logged and counted.
@@ -399,7 +421,7 @@ async function registerInSession(
   // No write is needed if the registration is already stored: only the TTL changed, or the same
   // request has succeeded through another member.
   if (isUnchanged(existing, config)) {
-    await client.touch();
+    await renewUnchanged(client, existing);
     return { instance: existing.instance, revision };
   }
   const spec = config.merge(config.spec, existing && toStoredSpec(existing));
@@ -451,8 +473,12 @@ function toStoredSpec({ instance, node }: Pick<TtlRegistration, 'instance' | 'no
   return node.extension === undefined ? spec : { ...spec, ...toExtensionSpec(node.extension) };
 }
 
-async function readRegistration(client: LocalClient, { service, id }: RegistrationTarget) {
-  const response = await client.read({ type: 'ttlClaim', service, id });
+async function readRegistration(
+  client: LocalClient,
+  { service, id }: RegistrationTarget,
+  consistency?: 'barrier',
+) {
+  const response = await client.read({ type: 'ttlClaim', service, id }, consistency);
   const { claim } = expectQueryResult(response, 'ttlClaim');
   const instance = claim && decodeInstance(claim.node);
   const existingRegistration: TtlRegistration | undefined = instance && { ...claim, instance };

@@ -51,6 +51,7 @@ const deregisterCheck: Handler = async ({ pathParams }, agent) => {
   // Consul stores maintenance mode as a check, so removing that check ends it.
   if (checkId === '_node_maintenance') return agent.setMaintenance(undefined);
   const [, serviceId] = /^_service_maintenance:(.*)$/s.exec(checkId) ?? [];
+  await agent.waitForBarrier();
   const instance = await (serviceId ? agent.findService(serviceId) : agent.findCheck(checkId));
   if (instance === undefined) return;
   if (serviceId) await agent.setServiceMaintenance(instance, undefined);

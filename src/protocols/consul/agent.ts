@@ -47,7 +47,9 @@ export interface AgentSettings {
   readonly trustedProxies: readonly IpRange[];
 }
 
-type Instances = Pick<ManagedInstances, keyof ManagedInstances>;
+/** An agent's registry has no uncommitted writes, and therefore no barrier. */
+type Instances = Omit<ManagedInstances, 'waitForBarrier'> &
+  Partial<Pick<ManagedInstances, 'waitForBarrier'>>;
 
 /** An endpoint of Consul's agent API that both the members and `rollcall agent` serve. */
 export interface AgentEndpoint extends Pick<CompatRoute, 'verb' | 'path'> {
@@ -266,8 +268,14 @@ export class Agent {
     };
   }
 
+  /** Waits for earlier writes, so that a removal finds what they may still register. */
+  async waitForBarrier(): Promise<void> {
+    await this.#instances.waitForBarrier?.(this.#caller);
+  }
+
   /** Deregisters the service with this ID, if there is one. */
   async deregisterService(serviceId: string): Promise<void> {
+    await this.waitForBarrier();
     const matches = await this.#removeSuperseded(serviceId);
     const instance = this.#select(matches, `service ID "${serviceId}"`);
     if (instance !== undefined) await this.deregister(instance);

@@ -160,6 +160,7 @@ async function deregister(request: CompatRequest, deps: CompatDeps) {
   const { Node, Address, ServiceID, CheckID } = body;
   const agent = getNodeAgent({ name: Node, address: Address }, request, deps);
   agent.requireNamespace(body);
+  await agent.waitForBarrier();
   const instances = await agent.list();
   const machine = new Agent({ host: Node, address: Node, isIdentified: true }, request, deps);
   if (instances.length === 0 && (await machine.list()).length > 0)

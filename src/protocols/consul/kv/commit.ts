@@ -3,6 +3,7 @@
  * operations, and commits their effect as one guarded transaction of the tree. After a conflict it
  * starts again.
  */
+import { waitForBarrier } from '../../../api/local-client.js';
 import { expectOutcome, toRejectionError } from '../../../api/operation.js';
 import { encodeBody } from '../../../codec/command.js';
 import {
@@ -62,17 +63,22 @@ const CONFLICTS: readonly ErrorCode[] = [
 ];
 
 /** `staleFrom` may be set only if no operation writes. */
-export function runTransaction(
+export async function runTransaction(
   context: KvContext,
   operations: readonly KvOperation[],
   staleFrom?: number,
 ): Promise<TransactionResult> {
   const bytesMax = CONSUL_KV_READ_BYTES_MAX;
-  return retryConflicts(async () => {
+  const attempt = async () => {
     const snapshot = await readSnapshot(context, operations.map(toScope), { staleFrom, bytesMax });
     if (snapshot.isTruncated) throw createTooManyKeysError(bytesMax);
     return commit(context, operations, snapshot);
-  });
+  };
+  const result = await retryConflicts(attempt);
+  const isWrite = operations.some(({ verb }) => VERBS[verb].isWrite);
+  if (!isWrite || result.hasWritten || result.errors.length > 0) return result;
+  await waitForBarrier(context.deps.withClient, context.signal);
+  return retryConflicts(attempt);
 }
 
 /** Deletes all keys with the prefix: atomically if they fit one transaction, else in batches. */
@@ -85,6 +91,8 @@ export async function deletePrefix(context: KvContext, key: Key): Promise<void> 
     if (snapshot.isTruncated && !hasWritten) throw createTooManyKeysError(bytesMax);
     return snapshot.isTruncated;
   };
+  // The prefix may gain a key from an earlier write that is not committed yet.
+  await waitForBarrier(context.deps.withClient, context.signal);
   for (let hasMore = true; hasMore; ) hasMore = await retryConflicts(deleteBatch);
 }
 
