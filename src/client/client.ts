@@ -17,6 +17,7 @@ import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
 import { EndSignal } from './core/async-context.js';
 import type { ChannelFactory } from './core/channel.js';
+import { runCloseHooks } from './core/close-hooks.js';
 import { Connection } from './core/connection.js';
 import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js';
 import type { Endpoints } from './core/endpoints.js';
@@ -408,6 +409,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     await diskCacheClosed;
     this.#callStats.close();
     this.#polls.close();
+    await runCloseHooks(this);
     await this.#context.connection.close();
     this.#context.clientState.close();
   }

@@ -11,6 +11,7 @@ import { systemTime } from '../../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { NodeStat, TreeNode } from '../../model/node.js';
 import { childPath, lastPathSegment } from '../../model/path.js';
+import { addCloseHook } from '../core/close-hooks.js';
 import { NOOP_LOGGER } from '../core/log.js';
 import { check, checkName, checkObject, checkOptions } from '../core/validate-arguments.js';
 import type { Client, ClientLogger, Ids, IdsOptions } from '../types.js';
@@ -42,6 +43,8 @@ const BIT_LAYOUTS = {
 /** Origin of the ID timestamps. With 41 bits of milliseconds, they last until September 2095. */
 const EPOCH_MS = Date.UTC(2026, 0);
 const LEASE_MS = 60_000;
+/** An unreachable cluster must not delay the exit of the process. */
+const RELEASE_TIMEOUT_MS = 1_000;
 const RENEW_RETRY_MS = 1_000;
 /** Maximum attempts to lease a worker ID, which can conflict with other processes. */
 const LEASE_ATTEMPTS_MAX = 20;
@@ -157,7 +160,10 @@ class WorkerIdAllocator {
    * immediately.
    */
   async release({ path, version }: WorkerLease, lastMs: number): Promise<void> {
-    await this.#deps.client.set(path, this.#encodeLease(lastMs), { version });
+    await this.#deps.client.set(path, this.#encodeLease(lastMs), {
+      version,
+      timeoutMs: RELEASE_TIMEOUT_MS,
+    });
   }
 
   get #clusterEpoch(): string {
@@ -273,6 +279,7 @@ class IdGenerator implements Ids<bigint | number> {
   #lastMs = 0;
   #sequence = 0;
   #cancel: Cancel | undefined;
+  #removeCloseHook: Cancel | undefined;
   #isClosed = false;
 
   constructor(deps: IdGeneratorDeps, allocator: WorkerIdAllocator, bits: 64 | 53) {
@@ -286,6 +293,7 @@ class IdGenerator implements Ids<bigint | number> {
     const { lease, fromMs } = await this.#allocator.acquire();
     if (this.#isClosed) return this.#allocator.release(lease, fromMs);
     this.#lease = lease;
+    this.#removeCloseHook ??= addCloseHook(this.#deps.client, () => this.close());
     // Keep this process's IDs increasing, even when it switches to another worker ID.
     this.#lastMs = Math.max(this.#lastMs, fromMs - 1);
     this.#sequence = this.#sequenceMax;
@@ -335,6 +343,7 @@ class IdGenerator implements Ids<bigint | number> {
     if (this.#isClosed || lease === undefined) return;
     this.#isClosed = true;
     this.#cancel?.();
+    this.#removeCloseHook?.();
     try {
       await this.#allocator.release(lease, this.#lastMs);
     } catch (error) {
@@ -372,7 +381,8 @@ class IdGenerator implements Ids<bigint | number> {
 /**
  * Creates a generator of unique, time-sortable IDs (Snowflake IDs), for example for database keys
  * or file names. IDs are generated locally. Generators with the same `name` never produce
- * duplicates, despite clock changes, process pauses, restarts and restored backups.
+ * duplicates, despite clock changes, process pauses, restarts and restored backups. Closing the
+ * client closes the generator.
  *
  * @throws RollcallError with code OVERLOADED if too many processes use the same name.
  * @example

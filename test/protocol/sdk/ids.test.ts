@@ -163,3 +163,14 @@ test('a new ID generator finds the only free generator number among 1024, and a 
   await expect(ids(client, 'full')).rejects.toThrow(errorWith('OVERLOADED', '1024', '/ids/full'));
   await generator.close();
 });
+
+test('closing a client frees the worker IDs of its generators', async () => {
+  // There are 64 worker IDs for 53-bit IDs.
+  for (let job = 0; job < 70; job++) {
+    const jobClient = cluster.connect();
+    const generator = await ids(jobClient, 'short-jobs', { bits: 53 });
+    generator.next();
+    await jobClient.close();
+    expect(() => generator.next()).toThrow(errorWith('CLOSED'));
+  }
+});
