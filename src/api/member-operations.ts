@@ -4,6 +4,7 @@
  * forwarded from here to the leader.
  */
 
+import type { ProtocolContext, ProtocolTlsConfig } from '../api/protocol-adapter.js';
 import type * as wire from '../gen/index.js';
 import type { Verb } from '../model/access.js';
 import type { BulkChangeEvent, ClusterEvent } from '../model/cluster-events.js';
@@ -15,12 +16,7 @@ import { HIDDEN_COUNTS, resolveNamespaceRoot } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
 import { toWireMs } from '../rpc/proto-conversions.js';
-import type { Service } from '../server/member-api.js';
-import type {
-  MemberDiagnosticsProvider,
-  ProtocolContext,
-  ProtocolTlsConfig,
-} from '../server/protocol-adapter.js';
+import type { MemberDiagnosticsProvider, Service } from '../server/member-api.js';
 import { getCallStats } from './call-stats.js';
 import { type CLUSTER_OPERATIONS, UTF8_BYTES_PER_CHAR_MAX } from './cluster-operations.js';
 import { LARGEST_NODES_MAX } from './limits.js';

@@ -116,19 +116,11 @@ const SESSION_CONFLICT_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RESULT_DROPPED',
 ]);
 
-interface TtlContext extends CallContext {
-  /**
-   * The fixed namespace of an adapter whose protocol has no namespaces. It is needed because
-   * session names are global to the cluster.
-   */
-  readonly namespace?: string | undefined;
-}
-
 export class TtlRegistrations {
-  readonly #context: TtlContext;
+  readonly #context: CallContext;
   readonly #queue: RequestQueue;
 
-  constructor(context: TtlContext) {
+  constructor(context: CallContext) {
     this.#context = context;
     this.#queue = new RequestQueue(context.deps);
   }
@@ -191,15 +183,26 @@ export class TtlRegistrations {
    * member can renew it on the owner's behalf. Rejects with NO_NODE unless the owner
    * registered exactly these `checks`.
    */
-  async resolveCheckOwner(target: RegistrationTarget, checks: string): Promise<TtlCaller> {
-    const memberContext = { principal: { identities: [LOCAL_MEMBER_IDENTITY] }, timeoutMs: 0 };
+  async resolveCheckOwner(
+    target: RegistrationTarget,
+    checks: string,
+    namespace: string | undefined,
+  ): Promise<TtlCaller> {
+    const memberContext = {
+      principal: { identities: [LOCAL_MEMBER_IDENTITY], namespace },
+      timeoutMs: 0,
+    };
     const { existing } = await withLocalClient(this.#context, memberContext, (client) =>
       readRegistration(client, target),
     );
     if (existing === undefined || !hasDelegatedChecks(existing.session.name, checks))
       throw createNotRegisteredError(target);
     const { identities } = existing.session;
-    return { principal: { identities }, address: existing.instance.address, timeoutMs: 0 };
+    return {
+      principal: { identities, namespace },
+      address: existing.instance.address,
+      timeoutMs: 0,
+    };
   }
 
   /**
@@ -258,7 +261,7 @@ export class TtlRegistrations {
   }
 
   #toOwner(principal: Principal, { service, id, address, port }: InstanceSpec): TtlOwner {
-    const namespace = principal.namespace || this.#context.namespace || '';
+    const namespace = principal.namespace ?? '';
     return { identities: principal.identities, namespace, service, id, address, port };
   }
 

@@ -94,3 +94,9 @@ export interface LargeNode {
   readonly bytes: number;
   readonly children: number;
 }
+
+/** The largest nodes by data size and by child count, largest first. */
+export interface LargestNodes {
+  readonly byBytes: readonly LargeNode[];
+  readonly byChildren: readonly LargeNode[];
+}

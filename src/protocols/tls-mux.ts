@@ -6,6 +6,7 @@
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { formatRemoteAddress } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
 import { CLIENT_HANDSHAKE_MS_MAX, HANDSHAKE_WAIT_MS_MAX } from '../model/limits.js';
@@ -17,7 +18,6 @@ import {
   describeInboundTlsError,
 } from '../security/tls/error-messages.js';
 import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/protocol-sniffer.js';
-import type { ProtocolContext } from '../server/protocol-adapter.js';
 
 export interface AcceptedConnection {
   /**

@@ -3,6 +3,15 @@
  * differs from the majority's is restarted in the same process, at the same addresses, and fetches
  * the state again. It is not restarted after repeated fencing or any other failure.
  */
+
+import { type ApiContext, createApiContext } from '../api/api-context.js';
+import {
+  type MemberTask,
+  type ProtocolContext,
+  type ProtocolServer,
+  type ProtocolServerConfig,
+  scopeToNamespace,
+} from '../api/protocol-adapter.js';
 import { VERSION } from '../gen/version.js';
 import type { Cancel, Logger, Time } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
@@ -43,13 +52,6 @@ import { epochSupersededError } from './membership/membership-planner.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
 import { createSnapshotReader } from './metrics/scrape-snapshot.js';
 import { placeholderStatus } from './peers.js';
-import {
-  type MemberDiagnosticsProvider,
-  type MemberTask,
-  type ProtocolServer,
-  type ProtocolServerConfig,
-  scopeToNamespace,
-} from './protocol-adapter.js';
 import { DEFAULT_TUNING, type Tuning } from './tuning-parameters.js';
 
 /**
@@ -225,6 +227,7 @@ interface ProcessResources {
 
 interface MemberRuntime {
   readonly assembled: AssembledMember;
+  readonly api: ApiContext;
   readonly protocolServers: readonly ProtocolServer[];
   readonly stopTasks: Cancel;
   readonly transport: SocketTransport;
@@ -303,9 +306,16 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   const { metrics, connections } = shared;
   const selfCheckDeps = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
   const selfCheck = createSelfCheck(selfCheckDeps);
-  const protocolServers = await startProtocolServers(startup, assembled, selfCheck);
+  const ownerHash = await writeOwnerToken(config.dataDir, logger);
+  const api = createApiContext({ service: member, logger, metrics, ownerHash, time: shared.time });
+  cleanups.push(async () => api.close());
+  const protocolServers = await startProtocolServers(startup, {
+    service: member,
+    api,
+    diagnostics: selfCheck,
+  });
   const stopTasks = startTasks(startup, assembled);
-  return { assembled, protocolServers, stopTasks, transport, storage, diskSpace };
+  return { assembled, api, protocolServers, stopTasks, transport, storage, diskSpace };
 }
 
 function startTasks({ config, shared }: StartupContext, { member }: AssembledMember): Cancel {
@@ -497,13 +507,11 @@ function countSessionEnd(metrics: Metrics, cause: string): void {
 
 async function startProtocolServers(
   { config, shared, cleanups }: StartupContext,
-  { member: service }: AssembledMember,
-  selfCheck: MemberDiagnosticsProvider,
+  { service, api, diagnostics }: Pick<ProtocolContext, 'service' | 'api' | 'diagnostics'>,
 ): Promise<ProtocolServer[]> {
   const { metrics, listenerAddresses, time } = shared;
   const { cluster = DEFAULT_CLUSTER_NAME, logger, isMetricsOpen } = config;
   const tls = config.tls && { ...config.tls, cluster };
-  const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const { registry } = metrics;
   const context = {
     service,
@@ -511,9 +519,9 @@ async function startProtocolServers(
     registry,
     logger,
     tls,
-    ownerHash,
+    api,
     isMetricsOpen,
-    diagnostics: selfCheck,
+    diagnostics,
     time,
     allowedHosts: config.allowedHosts,
     checkNetworks: config.checkNetworks,
@@ -526,6 +534,7 @@ async function startProtocolServers(
       listen: listenerAddresses[i] ?? listen,
       settings,
       enabledProtocols,
+      namespace,
       service: namespace === '' ? service : scopeToNamespace(service, namespace),
     });
     cleanups.push(() => server.close(0));
@@ -542,6 +551,7 @@ async function shutDownGracefully(runtime: MemberRuntime): Promise<void> {
   runtime.stopTasks();
   await assembled.member.leave(LEADER_TRANSFER_TIMEOUT_MS);
   await Promise.all(protocolServers.map((server) => server.close(LISTENER_CLOSE_TIMEOUT_MS)));
+  runtime.api.close();
   assembled.member.stop();
   await closeTransportAndStorage(runtime);
 }
@@ -554,6 +564,7 @@ async function shutDownImmediately(runtime: MemberRuntime): Promise<void> {
   runtime.stopTasks();
   assembled.member.stop();
   await Promise.all(protocolServers.map((server) => server.close(0)));
+  runtime.api.close();
   await assembled.checkpointer.suspend();
   await closeTransportAndStorage(runtime);
 }

@@ -12,10 +12,12 @@ import type { ClusterEpoch } from '../model/cluster-epoch.js';
 import type { RecentEvents } from '../model/cluster-events.js';
 import type { CommandKind, FirstRegistration } from '../model/command.js';
 import type { Outcome, RegisteredOutcome } from '../model/command-outcome.js';
+import type { LargestNodes, MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
 import type { ErrorCode, FailureOutcome } from '../model/errors.js';
 import type { EventBatch } from '../model/event.js';
 import type { CheckResult } from '../model/health-check.js';
 import type { Revision, SessionId } from '../model/id-types.js';
+import type { LogLine } from '../model/log-buffer.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
 import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
@@ -183,8 +185,12 @@ export interface AccessChecker {
    * RBAC rules.
    */
   isAllowedByAcl(identities: readonly string[], permission: number, path: string): boolean;
-  /** Returns whether the node exists and has an ACL other than the default, open one. */
-  hasAcl(path: string): boolean;
+  /** Returns the ID of the node's ACL: 0 for the default, open one, and undefined without a node. */
+  getAclId(path: string): number | undefined;
+  /** Like `isAllowedByAcl` with READ, for a node below `path`. False if the ACL no longer exists. */
+  isReadableByAclId(identities: readonly string[], aclId: number, path: string): boolean;
+  /** True if any node has an ACL other than the default one. */
+  readonly hasAnyAcl: boolean;
   /** Returns true if rules are enforced and the identities have no role. */
   hasNoRole(identities: readonly string[]): boolean;
   /**
@@ -570,6 +576,11 @@ export interface LeaderContact {
   readonly isQuorumHung: boolean;
   /** Undefined if this member knows no leader. */
   readonly leader: 'self' | 'other' | undefined;
+  /**
+   * True once a leader has confirmed this member since it started. Until then it may lack any number
+   * of changes, and must not report that something does not exist.
+   */
+  readonly isConfirmed: boolean;
   /** Time since a leader with a quorum last confirmed this member, or else since it started. */
   readonly ageMs: number;
 }
@@ -638,4 +649,26 @@ export interface MemberView {
   readonly configuredAddress: string;
   /** False for a learner, which does not count toward the quorum. */
   readonly isVoter: boolean;
+}
+
+export interface MemberLoad {
+  /** Total number of completed requests. */
+  readonly requests: number;
+  /** The longest request latency in the last one to two minutes. */
+  readonly longestMs: number;
+  /** Total CPU time used by the process. */
+  readonly cpuMs: number;
+}
+
+/** Diagnostic information that a member collects on an operator's request. */
+export interface MemberDiagnosticsProvider {
+  /** Current load counters. Cheap to read. */
+  readonly load: MemberLoad;
+  diagnose(): Promise<MemberDiagnostics>;
+  /** Returns the logged warnings and errors since `from`, in milliseconds since the Unix epoch. */
+  warnings(from: number): readonly LogLine[];
+  /** Returns the slow requests since `from`, slowest first. */
+  slowRequests(from: number): readonly SlowRequest[];
+  /** Returns the top `count` nodes by size and by child count, without filtering by permissions. */
+  largestNodes(count: number): Promise<LargestNodes>;
 }

@@ -222,6 +222,7 @@ export class Member implements Service, TransportHandler {
       hasQuorum,
       isQuorumHung: this.core.parts.disks.isQuorumHung,
       leader: raft.leader === undefined ? undefined : leader,
+      isConfirmed: Number.isFinite(confirmationAgeMs),
       ageMs: Math.min(confirmationAgeMs, this.#deps.clock.nowMs() - this.#startedAtMs),
     };
   }

@@ -545,7 +545,11 @@ export class TreeView {
    * roles.
    */
   get isRestricted(): boolean {
-    return this.state.access.size > 0 || this.state.rbac.mode === 'enforce';
+    return this.hasAnyAcl || this.state.rbac.mode === 'enforce';
+  }
+
+  get hasAnyAcl(): boolean {
+    return this.state.access.size > 0;
   }
 
   get aclVersionToken(): object {

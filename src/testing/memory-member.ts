@@ -6,17 +6,18 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { type ApiContext, createApiContext } from '../api/api-context.js';
+import type {
+  ProtocolMetrics,
+  ProtocolServer,
+  ProtocolServerFactory,
+} from '../api/protocol-adapter.js';
 import { VERSION } from '../gen/version.js';
 import type { Logger, Random } from '../lib/environment.js';
 import { realTimers, systemTime } from '../lib/time/system-clock.js';
 import type { ClusterEpoch } from '../model/cluster-epoch.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { assembleMember, type Member } from '../server/member.js';
-import type {
-  ProtocolMetrics,
-  ProtocolServer,
-  ProtocolServerFactory,
-} from '../server/protocol-adapter.js';
 import { DEFAULT_TUNING, type Tuning } from '../server/tuning-parameters.js';
 import { MemoryDisk } from '../storage/memory-disk.js';
 import { MemoryStateDatabases } from '../storage/memory-state-database.js';
@@ -81,6 +82,7 @@ export class MemoryMember {
   #process = new FakeProcess();
   #lifecycleQueue: Promise<void> = Promise.resolve();
   #servers: readonly ProtocolServer[] = [];
+  #api: ApiContext | undefined;
   /** The running member, or undefined while it is killed. */
   member: Member | undefined;
   /** The error with which the member crashed unexpectedly, if any. */
@@ -153,8 +155,11 @@ export class MemoryMember {
     this.#process = process;
     const storage = await this.#openStorage(process);
     const member = await this.#assemble(storage, process);
+    const api = createApiContext({ service: member, metrics, logger, time: systemTime });
+    this.#api = api;
     const context = {
       service: member,
+      api,
       metrics,
       registry,
       logger,
@@ -185,7 +190,7 @@ export class MemoryMember {
 
   /** Resets connections first, so that no client can reach a member that has been killed. */
   async #kill(): Promise<void> {
-    const servers = this.#servers;
+    const [servers, api] = [this.#servers, this.#api];
     for (const { proxy } of this.#proxied) proxy.resetConnections();
     this.#process.kill();
     this.#plan.network.kill(this.id);
@@ -195,6 +200,7 @@ export class MemoryMember {
     this.#disk.crash(this.#plan.random);
     this.#states.crash(this.#plan.random);
     await Promise.all(servers.map((server) => server.close(0)));
+    api?.close();
   }
 
   async close(): Promise<void> {

@@ -69,7 +69,9 @@ function createBackend(
     metrics: { request: () => {}, plaintext: () => {} },
     deps: { time, catalogCache: withConsulData(catalog, context.client) },
     hostCheck: createHostCheck(context),
-    authenticate: async (authorization) => identities.identify(parseBearerToken(authorization)),
+    authenticate: async (authorization) => ({
+      identity: identities.identify(parseBearerToken(authorization)),
+    }),
     // The catalog and the registry authorize each operation.
     authorize: async () => {},
     onFault: createFaultHandler(logger),

@@ -82,9 +82,6 @@ function createApi(
     catalogCache: catalog,
     streams: {
       deps: time,
-      // The catalog ends the watches of a token that loses its permission, so streams need not
-      // reconnect when the rules change.
-      access: { rulesVersion: {} },
       ticker: new SharedTicker(time),
       longPollLimiter: new LongPollLimiter(),
       sendBufferBudget,
@@ -115,7 +112,7 @@ function createClientMiddleware(
     const identities = [`ip:${address}`];
     const hasCredential = authorization !== undefined;
     if (hasCredential) identities.push(localIdentities.identify(parseBearerToken(authorization)));
-    c.set('client', { identities, address, isLocalClient: true, hasCredential, expiresAt: 0 });
+    c.set('client', { identities, address, isLocalClient: true, hasCredential });
     c.set('responseScheduler', responseScheduler);
     await next();
   };

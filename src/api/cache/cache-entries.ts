@@ -1,6 +1,6 @@
 /**
- * Contents of the catalog cache's materialized views: one service with its recent changes, or the
- * whole catalog.
+ * Contents of the catalog cache's materialized views: one service with its recent changes, the
+ * whole catalog, or only the names of its services.
  */
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
@@ -12,7 +12,7 @@ import {
   ServiceView,
 } from '../../catalog/service-view.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
-import { SERVICES_ROOT } from '../../codec/instance.js';
+import { instancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { Instance } from '../../model/instance.js';
@@ -20,7 +20,7 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Split } from '../../model/split.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
-import type { DecodedSnapshot, MaterializedView } from './materializer.js';
+import type { DecodedSnapshot, MaterializedView, WatchedChange } from './materializer.js';
 
 /** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */
 interface ChangeRange {
@@ -29,12 +29,23 @@ interface ChangeRange {
   readonly changes: readonly InstanceChange[];
 }
 
-export class ServiceCacheEntry implements MaterializedView<ServiceState> {
+/** The state of a service with all its instances, whoever may read them. */
+export interface CachedServiceState extends ServiceState {
+  /** For each ACL ID other than 0 in the retained changes, the revision of its last change. */
+  readonly aclRevisions: ReadonlyMap<number, number>;
+}
+
+/** The ACL ID that an instance had at its last event, unless that was 0. */
+export const EVENT_ACL_IDS = new WeakMap<Instance, number>();
+
+export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   readonly depth = 1;
+  readonly scope = 'subtree';
   readonly #nodes: ServiceNodes;
   readonly #clusterEpoch: string;
   #instances: readonly Instance[] = [];
   readonly #changes = new Fifo<InstanceChange>();
+  #aclRevisions: ReadonlyMap<number, number> = new Map();
   /** All changes after this revision are retained. */
   #retainedFrom = 0;
   /**
@@ -43,7 +54,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
    */
   #lastChangeBeforeRetained = 0;
   /** The state that all readers share until the next change. */
-  #cachedState: ServiceState | undefined;
+  #cachedState: CachedServiceState | undefined;
   #cachedRange: ChangeRange | undefined;
   #changeRevision = 1;
 
@@ -64,7 +75,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
     return this.#changeRevision;
   }
 
-  getState(): ServiceState {
+  getState(): CachedServiceState {
     const { settings, view } = this.#nodes;
     const { revision } = view;
     const instances = this.#instances;
@@ -82,6 +93,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
       lastChangeRevision,
       clusterEpoch: this.#clusterEpoch,
       since: getChangesSince,
+      aclRevisions: this.#aclRevisions,
     };
     return this.#cachedState;
   }
@@ -104,7 +116,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
     this.#lastChangeBeforeRetained = this.#changeRevision;
   }
 
-  apply(changes: readonly NodeChange[], revision: number): boolean {
+  apply(changes: readonly WatchedChange[], revision: number): boolean {
     const { settings } = this.#nodes;
     const instanceChanges = this.#nodes.apply(changes, revision);
     if (instanceChanges.length === 0 && settings === this.#nodes.settings) return false;
@@ -114,7 +126,27 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
     // identity.
     this.#instances = settings === this.#nodes.settings ? instances : [...instances];
     for (const change of instanceChanges) this.#retainChange(change);
+    if (changes.some(({ aclId }) => aclId !== 0))
+      this.#recordAcls(changes, instanceChanges, revision);
     return true;
+  }
+
+  #recordAcls(
+    changes: readonly WatchedChange[],
+    instanceChanges: readonly InstanceChange[],
+    revision: number,
+  ): void {
+    const aclIds = new Map(changes.map(({ path, aclId }) => [path, aclId]));
+    const aclRevisions = new Map(
+      [...this.#aclRevisions].filter(([, at]) => at > this.#retainedFrom),
+    );
+    for (const { instance } of instanceChanges) {
+      const aclId = aclIds.get(instancePath(instance.service, instance.id)) ?? 0;
+      if (aclId === 0) continue;
+      EVENT_ACL_IDS.set(instance, aclId);
+      aclRevisions.set(aclId, revision);
+    }
+    this.#aclRevisions = aclRevisions;
   }
 
   #retainChange(change: InstanceChange): void {
@@ -139,6 +171,7 @@ export class ServiceCacheEntry implements MaterializedView<ServiceState> {
 export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   readonly path = SERVICES_ROOT;
   readonly depth = 2;
+  readonly scope = 'subtree';
   readonly #clusterEpoch: string;
   readonly #services = new Map<string, ServiceView>();
   readonly #splits = new Map<string, Split>();
@@ -236,5 +269,46 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     const view = this.#services.get(service) ?? new ServiceView();
     this.#services.set(service, view);
     return view;
+  }
+}
+
+/** The names of all services. The set keeps its identity until a service is added or removed. */
+export class ServiceNamesEntry implements MaterializedView<ReadonlySet<string>> {
+  readonly path = SERVICES_ROOT;
+  readonly depth = 2;
+  readonly scope = 'children';
+  #names = new Set<string>();
+  /** True while a reader may hold `#names`, which must then be copied before it changes. */
+  #isShared = false;
+  changed = 1;
+
+  get size(): number {
+    return this.#names.size;
+  }
+
+  getState(): ReadonlySet<string> {
+    this.#isShared = true;
+    return this.#names;
+  }
+
+  confirm(): void {}
+
+  replace({ services, childrenRevision }: DecodedSnapshot): void {
+    this.#names = new Set(services.map(({ path }) => lastPathSegment(path)));
+    this.changed = Math.max(childrenRevision, 1);
+  }
+
+  apply(changes: readonly NodeChange[], revision: number): boolean {
+    for (const { type, path } of changes) {
+      const name = lastPathSegment(path);
+      if (parentPath(path) !== this.path || this.#names.has(name) === (type !== 'deleted'))
+        continue;
+      if (this.#isShared) this.#names = new Set(this.#names);
+      this.#isShared = false;
+      if (type === 'deleted') this.#names.delete(name);
+      else this.#names.add(name);
+      this.changed = revision;
+    }
+    return this.changed === revision;
   }
 }

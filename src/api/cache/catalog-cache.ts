@@ -1,7 +1,8 @@
 /**
  * Catalog cache for protocols whose clients poll or use blocking queries. Each requested service,
  * or the whole catalog, is a materialized view that a watch on this member's tree keeps up to date
- * while clients keep reading it, so repeated queries do not touch the tree.
+ * while clients keep reading it, so repeated queries do not touch the tree. All clients and
+ * protocols share a view, and each read of it is authorized.
  */
 
 import type {
@@ -22,9 +23,15 @@ import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
 import type { Principal } from '../member-fanout.js';
 import type { SharedTicker } from '../shared-ticker.js';
-import { CatalogCacheEntry, ServiceCacheEntry } from './cache-entries.js';
+import {
+  type CachedServiceState,
+  CatalogCacheEntry,
+  ServiceCacheEntry,
+  ServiceNamesEntry,
+} from './cache-entries.js';
 import { type MaterializedView, Materializer, type ViewSubscription } from './materializer.js';
 import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
+import { ServiceAuthorizer } from './service-authorizer.js';
 
 interface CatalogCacheContext extends CallContext {
   readonly ticker: SharedTicker;
@@ -33,10 +40,28 @@ interface CatalogCacheContext extends CallContext {
 /** Interval at which idle materialized views are evicted. */
 const SWEEP_MS = 5_000;
 /**
+ * Interval at which waiting readers are notified of changed access rules, so that those who lost
+ * access fail. They receive nothing in the meantime, because every read is authorized.
+ */
+const ACCESS_CHECK_MS = 100;
+/**
  * Pseudo service name that stands for all services. It is used to record clients that poll the
  * whole catalog rather than one service.
  */
 const ALL_SERVICES = '';
+
+export interface ServiceNamesSubscription {
+  /** True once the view has failed, as when its namespace was deleted. */
+  readonly isClosed: boolean;
+  /** Returns undefined until the view is ready, and once it is closed. */
+  getNames(): ReadonlySet<string> | undefined;
+  stop(): void;
+}
+
+/** Waits until the view can be read. `authorize` throws if the reader has lost access. */
+type Wait = (materializer: Materializer, authorize: () => void) => Promise<void>;
+
+const waitUntilReady: Wait = (materializer) => materializer.ready();
 
 type Services = CatalogState['services'];
 
@@ -47,50 +72,72 @@ const namesByLowerCase = memoizeWeak((services: Services) =>
 
 export class CatalogCache implements CatalogReader<Principal> {
   readonly #context: CatalogCacheContext;
-  /** Materialized views, keyed by principal and service. */
+  /** Materialized views, keyed by namespace and service. */
   readonly #materializers = new MaterializerCache();
-  /** For each ACL version and catalog snapshot, the services that each reader may read. */
-  readonly #getReadableCache = memoizeWeak((_aclVersion: object) =>
-    memoizeWeak((_: Services) => new Map<string, Services>()),
+  /** For each version of the rules, the ACLs and the catalog, the services that each reader may read. */
+  readonly #getReadableCache = memoizeWeak((_rulesVersion: object) =>
+    memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => new Map<string, Services>())),
   );
-  /** The ACL version under which each service's view was last checked. */
-  readonly #checkedAclVersions = new WeakMap<Materializer<ServiceState>, object>();
-  #stopSweeping: (() => void) | undefined;
+  #stopTasks: (() => void) | undefined;
 
   constructor(context: CatalogCacheContext) {
     this.#context = context;
   }
 
-  async read(service: string, reader: Principal): Promise<ServiceState> {
-    return withMaterializer(this.#acquireService(service, reader), (materializer) =>
-      this.#readPolled(materializer, service, reader),
-    );
+  read(service: string, reader: Principal): Promise<ServiceState> {
+    return this.#readService(service, reader, (materializer) => {
+      this.#recordPoll(materializer, service, reader);
+      return materializer.ready();
+    });
   }
 
-  async waitForChange(
+  waitForChange(
     service: string,
     reader: Principal,
     wait: CatalogWaitOptions,
   ): Promise<ServiceState> {
-    return withMaterializer(this.#acquireService(service, reader), (materializer) =>
-      readNext(materializer, wait),
-    );
+    return this.#readService(service, reader, async (materializer, authorize) => {
+      await materializer.ready();
+      await materializer.waitForChange(wait, authorize);
+    });
   }
 
-  async readAll(reader: Principal): Promise<CatalogState> {
-    const catalog = await withMaterializer(this.#acquireCatalog(reader), (materializer) =>
-      this.#readPolled(materializer, ALL_SERVICES, reader),
-    );
-    return this.#filterForReader(reader, catalog);
+  readAll(reader: Principal): Promise<CatalogState> {
+    return this.#readCatalog(reader, (materializer) => {
+      this.#recordPoll(materializer, ALL_SERVICES, reader);
+      return materializer.ready();
+    }).then((catalog) => this.#filterForReader(reader, catalog));
   }
 
-  async waitForAnyChange(reader: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
-    return this.#filterForReader(
-      reader,
-      await withMaterializer(this.#acquireCatalog(reader), (materializer) =>
-        readNext(materializer, wait),
-      ),
+  waitForAnyChange(reader: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
+    return this.#readCatalog(reader, async (materializer, authorize) => {
+      await materializer.ready();
+      await materializer.waitForChange(wait, authorize);
+    }).then((catalog) => this.#filterForReader(reader, catalog));
+  }
+
+  /**
+   * Watches the names of a namespace's services, without decoding their instances. The caller must
+   * hide those that a client may not read.
+   */
+  watchServiceNames(namespace: string, onChange: () => void): ServiceNamesSubscription {
+    const { materializer, release } = this.#acquire(
+      `${namespace}/*/names`,
+      namespace,
+      () => new ServiceNamesEntry(),
     );
+    const unlisten = materializer.listen(onChange);
+    return {
+      get isClosed() {
+        return materializer.isClosed;
+      },
+      getNames: () =>
+        materializer.isReady && !materializer.isClosed ? materializer.getState() : undefined,
+      stop: () => {
+        unlisten();
+        release();
+      },
+    };
   }
 
   /**
@@ -108,86 +155,105 @@ export class CatalogCache implements CatalogReader<Principal> {
       return access.allows(identities, 'read', path) && access.isVisibleByAcl(identities, path);
     };
     if (mayRead(name)) {
-      const { instances } = await withMaterializer(this.#acquireService(name, reader), readCurrent);
+      const { instances } = await this.#readService(name, reader, waitUntilReady);
       if (instances.length > 0) return name;
     }
-    const { services } = await withMaterializer(this.#acquireCatalog(reader), readCurrent);
+    const { services } = await this.#readCatalog(reader, waitUntilReady);
     const lowerCaseName = name.toLowerCase();
     const registeredSpellings = namesByLowerCase(services).get(lowerCaseName) ?? [];
     return [...registeredSpellings, name, lowerCaseName].find(mayRead) ?? name;
   }
 
   /**
-   * Watches a service. `onChange` is called synchronously, for all watchers, whenever the state may
-   * have changed.
+   * Watches a service. `onChange` is called synchronously, for all watchers, whenever the state or
+   * the access rules may have changed. `getState` throws DENIED once the reader has lost access.
    */
   watch(service: string, reader: Principal, onChange: () => void): ViewSubscription<ServiceState> {
+    const authorizer = this.#createAuthorizer(service, reader);
     const { materializer, release } = this.#acquireService(service, reader);
-    const subscription = materializer.watch(onChange);
-    const stop = () => {
-      subscription.stop();
-      release();
+    const unlisten = materializer.listen(onChange);
+    return {
+      ready: () => authorizer.admit().then(() => materializer.ready()),
+      getState: () => {
+        authorizer.authorize();
+        return authorizer.filter(materializer.getState());
+      },
+      stop: () => {
+        unlisten();
+        release();
+      },
     };
-    return { ...subscription, stop };
   }
 
   close(): void {
-    this.#stopSweeping?.();
+    this.#stopTasks?.();
     this.#materializers.close();
   }
 
-  async #readPolled<State>(
-    materializer: Materializer<State>,
-    service: string,
-    reader: Principal,
-  ): Promise<State> {
+  /** Authorizes the reader before and after `wait`, and returns what it may see of the service. */
+  async #readService(service: string, reader: Principal, wait: Wait): Promise<ServiceState> {
+    const authorizer = this.#createAuthorizer(service, reader);
+    await authorizer.admit();
+    const { materializer, release } = this.#acquireService(service, reader);
+    try {
+      await wait(materializer, () => authorizer.authorize());
+      authorizer.authorize();
+      return authorizer.filter(materializer.getState());
+    } finally {
+      release();
+    }
+  }
+
+  /** Like `#readService`, for the unfiltered catalog of the reader's namespace. */
+  async #readCatalog(reader: Principal, wait: Wait): Promise<CatalogState> {
+    const { access } = this.#context.service;
+    const root = resolveNamespaceRoot(reader);
+    const checkAccess = () => access.checkNamespaceAccess(reader.identities, root);
+    const authorize = (): void => {
+      const denial = checkAccess();
+      if (denial !== undefined) throw createDeniedError(denial);
+    };
+    // Authorize first, so that the error does not reveal whether the namespace exists.
+    if (checkAccess() !== undefined) {
+      await new Promise<void>((resolve) => access.whenRulesCurrent(resolve));
+      authorize();
+    }
+    const namespace = toNamespaceName(root);
+    const { materializer, release } = this.#acquire(
+      `${namespace}/*/instances`,
+      namespace,
+      (clusterEpoch) => new CatalogCacheEntry(clusterEpoch),
+    );
+    try {
+      await wait(materializer, authorize);
+      authorize();
+      return materializer.getState();
+    } finally {
+      release();
+    }
+  }
+
+  #recordPoll(materializer: Materializer, service: string, reader: Principal): void {
     // Record the poll interval, because a polling client sees a change only at its next poll. The
     // member's own reads do not count, since it calls no services.
     const sinceMs = materializer.recordPoll(reader.identities.join(' '));
     const isCaller = reader.identities[0] !== LOCAL_MEMBER_IDENTITY;
     if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS)
       this.#context.service.readers.recordPoll(service, sinceMs);
-    return readCurrent(materializer);
   }
 
-  #acquireService(service: string, reader: Principal): MaterializerHandle<ServiceState> {
+  #createAuthorizer(service: string, reader: Principal): ServiceAuthorizer {
     const validationError = validateServiceName(service);
     if (validationError !== undefined) throw validationError;
-    const principal = this.#normalizePrincipal(reader);
-    const key = JSON.stringify([service, principal.namespace ?? '', ...principal.identities]);
-    const acquire = () =>
-      this.#acquire(key, principal, (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch));
-    const handle = acquire();
-    if (!this.#hasHiddenInstance(handle.materializer, principal)) return handle;
-    handle.materializer.close();
-    handle.release();
-    return acquire();
+    return new ServiceAuthorizer(this.#context.service.access, reader, service);
   }
 
-  /** Returns whether an ACL that was set since the last call hides an instance of the view. */
-  #hasHiddenInstance(materializer: Materializer<ServiceState>, reader: Principal): boolean {
-    const { access } = this.#context.service;
-    const checkedVersion = this.#checkedAclVersions.get(materializer) ?? access.aclVersion;
-    this.#checkedAclVersions.set(materializer, access.aclVersion);
-    if (checkedVersion === access.aclVersion || reader.identities[0] === LOCAL_MEMBER_IDENTITY)
-      return false;
-    const root = resolveNamespaceRoot(reader);
-    const isHidden = ({ service, id }: Instance) =>
-      !access.isVisibleByAcl(reader.identities, qualifyPath(root, instancePath(service, id)));
-    return materializer.getState().instances.some(isHidden);
-  }
-
-  /**
-   * Acquires the view of the whole catalog, which all readers of a namespace share. It is filtered
-   * by permission on each read.
-   */
-  #acquireCatalog(reader: Principal): MaterializerHandle<CatalogState> {
+  #acquireService(service: string, reader: Principal): MaterializerHandle<CachedServiceState> {
     const namespace = toNamespaceName(resolveNamespaceRoot(reader));
-    const principal = { identities: [LOCAL_MEMBER_IDENTITY], namespace };
     return this.#acquire(
-      JSON.stringify([namespace]),
-      principal,
-      (clusterEpoch) => new CatalogCacheEntry(clusterEpoch),
+      `${namespace}/${service}`,
+      namespace,
+      (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch),
     );
   }
 
@@ -197,18 +263,31 @@ export class CatalogCache implements CatalogReader<Principal> {
    */
   #acquire<State>(
     key: string,
-    principal: Principal,
+    namespace: string,
     create: (clusterEpoch: string) => MaterializedView<State>,
   ): MaterializerHandle<State> {
-    const { service, ticker } = this.#context;
-    this.#stopSweeping ??= ticker.add(SWEEP_MS, () => this.#sweep());
-    return this.#materializers.acquire(key, service.access.rulesVersion, () => {
-      return new Materializer(
-        this.#context,
-        principal,
-        create(formatEpochToken(service.status().clusterEpoch)),
-      );
+    this.#stopTasks ??= this.#startTasks();
+    return this.#materializers.acquire(key, () => {
+      const clusterEpoch = formatEpochToken(this.#context.service.status().clusterEpoch);
+      return new Materializer(this.#context, namespace, create(clusterEpoch));
     });
+  }
+
+  /** Starts the periodic tasks, which run while there are views. */
+  #startTasks(): () => void {
+    const { service, ticker } = this.#context;
+    const { access } = service;
+    let { rulesVersion, aclVersion } = access;
+    const stopSweeping = ticker.add(SWEEP_MS, () => this.#sweep());
+    const stopChecking = ticker.add(ACCESS_CHECK_MS, () => {
+      if (access.rulesVersion === rulesVersion && access.aclVersion === aclVersion) return;
+      ({ rulesVersion, aclVersion } = access);
+      this.#materializers.notifyAll();
+    });
+    return () => {
+      stopSweeping();
+      stopChecking();
+    };
   }
 
   /**
@@ -218,8 +297,6 @@ export class CatalogCache implements CatalogReader<Principal> {
   #filterForReader(reader: Principal, catalog: CatalogState): CatalogState {
     const { access } = this.#context.service;
     const root = resolveNamespaceRoot(reader);
-    const denial = access.checkNamespaceAccess(reader.identities, root);
-    if (denial !== undefined) throw createDeniedError(denial);
     const services = this.#filterReadable(catalog.services, this.#normalizePrincipal(reader), root);
     const mayRead = (name: string) =>
       access.allows(reader.identities, 'read', qualifyPath(root, servicePath(name)));
@@ -234,7 +311,9 @@ export class CatalogCache implements CatalogReader<Principal> {
 
   #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {
     const { access } = this.#context.service;
-    const servicesByReader = this.#getReadableCache(access.aclVersion)(allServices);
+    const servicesByReader = this.#getReadableCache(access.rulesVersion)(access.aclVersion)(
+      allServices,
+    );
     const key = identities.join(' ');
     const cachedServices = servicesByReader.get(key);
     if (cachedServices !== undefined) return cachedServices;
@@ -262,7 +341,7 @@ export class CatalogCache implements CatalogReader<Principal> {
 
   /**
    * Removes IP identities unless the access rules depend on them, so that clients that differ only
-   * by address share one view.
+   * by address share one filtered catalog.
    */
   #normalizePrincipal({ identities, namespace }: Principal): Principal {
     if (this.#context.service.access.dependsOnAddress) return { identities, namespace };
@@ -272,36 +351,11 @@ export class CatalogCache implements CatalogReader<Principal> {
   #sweep(): void {
     this.#materializers.sweep();
     if (!this.#materializers.isEmpty) return;
-    this.#stopSweeping?.();
-    this.#stopSweeping = undefined;
+    this.#stopTasks?.();
+    this.#stopTasks = undefined;
   }
 }
 
 function createDeniedError(reason: string): RollcallError {
   return new RollcallError('DENIED', `not permitted: ${reason}`);
-}
-
-async function withMaterializer<State>(
-  { materializer, release }: MaterializerHandle<State>,
-  read: (materializer: Materializer<State>) => Promise<State>,
-): Promise<State> {
-  try {
-    return await read(materializer);
-  } finally {
-    release();
-  }
-}
-
-async function readCurrent<State>(materializer: Materializer<State>): Promise<State> {
-  await materializer.ready();
-  return materializer.getState();
-}
-
-async function readNext<State>(
-  materializer: Materializer<State>,
-  wait: CatalogWaitOptions,
-): Promise<State> {
-  await materializer.ready();
-  await materializer.waitForChange(wait);
-  return materializer.getState();
 }

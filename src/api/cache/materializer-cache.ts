@@ -1,8 +1,8 @@
 /**
- * Reference-counted LRU cache of one listener's materialized views. A view stays open while a
+ * Reference-counted LRU cache of a member's materialized views. A view stays open while a
  * request uses it. Unused views are evicted least recently used first, and empty ones have a small
- * separate limit, because any client can query names that do not exist. Only `sweep` and `close`
- * iterate over all views.
+ * separate limit, because any client can query names that do not exist. Reads never iterate
+ * over all views.
  */
 
 import { CATALOG_CACHE_INSTANCES_MAX } from '../../model/limits.js';
@@ -38,20 +38,12 @@ export class MaterializerCache {
   }
 
   /**
-   * Returns the view for `key`, creating it if needed. A view that has failed or was created under
-   * different access rules is replaced. A key must always have the same type of content.
+   * Returns the view for `key`, creating it if needed. A view that has failed is replaced. A key
+   * must always have the same type of content.
    */
-  acquire<State>(
-    key: string,
-    rulesVersion: object,
-    create: () => Materializer<State>,
-  ): MaterializerHandle<State> {
+  acquire<State>(key: string, create: () => Materializer<State>): MaterializerHandle<State> {
     const cachedEntry = this.#entries.get(key);
-    if (
-      cachedEntry !== undefined &&
-      (cachedEntry.materializer.isClosed || cachedEntry.materializer.rulesVersion !== rulesVersion)
-    )
-      this.#evict(cachedEntry);
+    if (cachedEntry?.materializer.isClosed === true) this.#evict(cachedEntry);
     const entry = this.#entries.get(key) ?? {
       key,
       materializer: create(),
@@ -79,6 +71,10 @@ export class MaterializerCache {
       else this.#measure(entry);
     }
     this.#enforceBounds();
+  }
+
+  notifyAll(): void {
+    for (const { materializer } of [...this.#entries.values()]) materializer.notifyListeners();
   }
 
   close(): void {

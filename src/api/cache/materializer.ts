@@ -9,6 +9,7 @@ import { decodeInstances } from '../../catalog/instance-filter.js';
 import type { NodeChange } from '../../catalog/service-view.js';
 import { type ServiceSnapshot, SnapshotAssembler } from '../../catalog/snapshot-assembler.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Instance } from '../../model/instance.js';
@@ -17,7 +18,6 @@ import type { TreeNode } from '../../model/node.js';
 import type { Attachment, Delivery } from '../../server/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
 import { CATALOG_CACHE_READ_BATCH_MAX, POLLERS_PER_SERVICE_MAX } from '../limits.js';
-import type { Principal } from '../member-fanout.js';
 import { getRejection } from '../operation.js';
 
 /** All instances at one revision, decoded from their nodes. */
@@ -32,9 +32,15 @@ export interface DecodedSnapshot {
   readonly revision: number;
 }
 
+export interface WatchedChange extends NodeChange {
+  /** The ID of the node's ACL at the time of the change. */
+  readonly aclId: number;
+}
+
 export interface MaterializedView<State> {
-  /** Path of the subtree to watch. */
+  /** Path of the node to watch. */
   readonly path: string;
+  readonly scope: 'subtree' | 'children';
   /** Depth of the instance nodes below `path`. */
   readonly depth: 1 | 2;
   /** Number of instances in the view. */
@@ -46,7 +52,7 @@ export interface MaterializedView<State> {
   readonly changed: number;
   replace(snapshot: DecodedSnapshot): void;
   /** Applies the changes of one revision. Returns false if the visible state did not change. */
-  apply(changes: readonly NodeChange[], revision: number): boolean;
+  apply(changes: readonly WatchedChange[], revision: number): boolean;
   /** Records that the view contains everything up to this revision. */
   confirm(revision: number): void;
   getState(): State;
@@ -65,15 +71,13 @@ export interface ViewSubscription<State> {
 export class Materializer<State = unknown> implements CallSink {
   readonly #context: CallContext;
   readonly #view: MaterializedView<State>;
-  /** Identifies the access rules under which the view's reader was authorized. */
-  readonly rulesVersion: object;
   readonly #attachment: Attachment;
   #partialSnapshot: SnapshotAssembler | undefined;
   #hasSnapshot = false;
+  /** Set by a `live` delivery, which follows the events that the member had missed. */
+  #isLeaderConfirmed: boolean;
   /** Deliveries that are deferred while a snapshot is being decoded. */
   #deferredDeliveries: Delivery[] | undefined;
-  /** Whether a leader has confirmed this member's state since the member started. */
-  #isLeaderConfirmed: boolean;
   #lastUsedAtMs = Number.NEGATIVE_INFINITY;
   /** Time of each polling client's last poll, keyed by its identities. */
   readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
@@ -81,15 +85,15 @@ export class Materializer<State = unknown> implements CallSink {
   /** Listeners that are called on every change, and when the view becomes ready or fails. */
   readonly #listeners = new Set<() => void>();
 
-  constructor(context: CallContext, principal: Principal, view: MaterializedView<State>) {
+  /** The view is read as the member itself, so its readers must be authorized elsewhere. */
+  constructor(context: CallContext, namespace: string, view: MaterializedView<State>) {
     this.#context = context;
     this.#view = view;
-    this.rulesVersion = context.service.access.rulesVersion;
-    const { confirmationAgeMs, uptimeMs } = context.service.status();
-    this.#isLeaderConfirmed = confirmationAgeMs <= uptimeMs;
-    this.#attachment = attachIsolated(context, { ...principal, ordered: false }, this);
-    const { path } = view;
-    this.#attachment.submit([{ ...WATCH_REQUEST, path, scope: 'subtree', start: 'snapshot' }]);
+    this.#isLeaderConfirmed = context.service.leaderContact().isConfirmed;
+    const options = { identities: [LOCAL_MEMBER_IDENTITY], namespace, ordered: false };
+    this.#attachment = attachIsolated(context, options, this);
+    const { path, scope } = view;
+    this.#attachment.submit([{ ...WATCH_REQUEST, path, scope, start: 'snapshot' }]);
   }
 
   get changed(): number {
@@ -98,6 +102,15 @@ export class Materializer<State = unknown> implements CallSink {
 
   get isClosed(): boolean {
     return this.#failure !== undefined;
+  }
+
+  /**
+   * True once the view has loaded, on a member that a leader has confirmed since it started. False
+   * again while a resync is loading, because the view is then behind the member's tree.
+   */
+  get isReady(): boolean {
+    const isLoading = this.#partialSnapshot !== undefined || this.#deferredDeliveries !== undefined;
+    return this.#hasSnapshot && !isLoading && this.#isLeaderConfirmed;
   }
 
   get isIdle(): boolean {
@@ -125,10 +138,10 @@ export class Materializer<State = unknown> implements CallSink {
     return sinceMs;
   }
 
-  watch(listener: () => void): ViewSubscription<State> {
+  /** Adds a listener. Returns a function that removes it. */
+  listen(listener: () => void): () => void {
     this.#listeners.add(listener);
-    const stop = () => void this.#listeners.delete(listener);
-    return { ready: () => this.ready(), getState: () => this.getState(), stop };
+    return () => void this.#listeners.delete(listener);
   }
 
   getState(): State {
@@ -139,7 +152,7 @@ export class Materializer<State = unknown> implements CallSink {
   async ready(): Promise<void> {
     const { deps } = this.#context;
     const dueMs = deps.nowMs() + REQUEST_TIMEOUT_MS_DEFAULT;
-    while (!this.#isReady && this.#failure === undefined) {
+    while (!this.isReady && this.#failure === undefined) {
       const remainingMs = dueMs - deps.nowMs();
       if (remainingMs <= 0) throw createNotReadyError();
       await this.#waitForUpdate(remainingMs);
@@ -148,15 +161,19 @@ export class Materializer<State = unknown> implements CallSink {
 
   /**
    * Waits until the view changes from revision `after`, the view is closed, `waitMs` elapses or
-   * `signal` aborts.
+   * `signal` aborts. `authorize` is called at each notification, and throws to end the wait.
    */
-  async waitForChange({ after, waitMs, signal }: CatalogWaitOptions): Promise<void> {
+  async waitForChange(
+    { after, waitMs, signal }: CatalogWaitOptions,
+    authorize: () => void,
+  ): Promise<void> {
     const { deps } = this.#context;
     const dueMs = deps.nowMs() + waitMs;
     while (this.changed === after && !this.isClosed && signal?.aborted !== true) {
       const remainingMs = dueMs - deps.nowMs();
       if (remainingMs <= 0) return;
       await this.#waitForUpdate(remainingMs, signal);
+      authorize();
     }
   }
 
@@ -194,7 +211,7 @@ export class Materializer<State = unknown> implements CallSink {
 
   fail(error: RollcallError): void {
     this.#failure ??= error;
-    this.#notifyListeners();
+    this.notifyListeners();
     // Close the watch connection later, because the member's API must not be called from inside one
     // of its own callbacks.
     this.#context.deps.defer(() => this.#attachment.close('local'));
@@ -202,12 +219,8 @@ export class Materializer<State = unknown> implements CallSink {
 
   close(): void {
     const text =
-      'the cached view was closed because this member is shutting down, its cache is full or the access rules changed: retry the request';
+      'the cached view was closed because this member is shutting down or its cache is full: retry the request';
     this.fail(new RollcallError('UNAVAILABLE', text));
-  }
-
-  get #isReady(): boolean {
-    return this.#hasSnapshot && this.#isLeaderConfirmed;
   }
 
   #handleDelivery(delivery: Delivery): void {
@@ -223,7 +236,7 @@ export class Materializer<State = unknown> implements CallSink {
       case 'live':
         this.#isLeaderConfirmed = true;
         if (this.#hasSnapshot) this.#view.confirm(delivery.revision);
-        return this.#notifyListeners();
+        return this.notifyListeners();
       default:
         return;
     }
@@ -263,7 +276,7 @@ export class Materializer<State = unknown> implements CallSink {
     this.#deferredDeliveries = undefined;
     this.#view.replace({ ...snapshot, instances: decodedBatches.flat() });
     this.#hasSnapshot = true;
-    this.#notifyListeners();
+    this.notifyListeners();
     this.deliver(deferredDeliveries);
   }
 
@@ -284,12 +297,12 @@ export class Materializer<State = unknown> implements CallSink {
     if (this.#partialSnapshot !== undefined) this.#partialSnapshot.merge({ revision, events });
     if (!this.#hasSnapshot || this.#partialSnapshot !== undefined) return;
     const changes = events.map((node) => {
-      return { type: node.type, path: node.path, cause: node.cause, node };
+      return { type: node.type, path: node.path, cause: node.cause, aclId: node.aclId, node };
     });
-    if (this.#view.apply(changes, revision)) this.#notifyListeners();
+    if (this.#view.apply(changes, revision)) this.notifyListeners();
   }
 
-  #notifyListeners(): void {
+  notifyListeners(): void {
     for (const listener of [...this.#listeners]) listener();
   }
 }

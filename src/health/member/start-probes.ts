@@ -1,13 +1,13 @@
 /** Connects a probe runner to a member's state, network and API. */
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { ManagedInstances } from '../../api/managed-instances.js';
+import type { MemberTask, MemberTaskContext } from '../../api/protocol-adapter.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Service } from '../../server/member-api.js';
-import type { MemberTask, MemberTaskContext } from '../../server/protocol-adapter.js';
 import { CheckAllowlist } from '../allowlist.js';
 import { runCheck } from '../check-loop.js';
 import { createProbe } from '../probes/probe.js';

@@ -18,9 +18,7 @@ export function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 
  * any number of keys, so it never does.
  */
 export function allowsStaleRead(query: URLSearchParams, service: Service): boolean {
-  if (parseConsistency(query) !== 'stale') return false;
-  const { confirmationAgeMs, uptimeMs } = service.status();
-  return confirmationAgeMs <= uptimeMs;
+  return parseConsistency(query) === 'stale' && service.leaderContact().isConfirmed;
 }
 
 export interface LeaderContact {

@@ -3,9 +3,9 @@
  * use the Rollcall catalog without changes.
  */
 
+import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import { CheckAllowlist } from '../../health/allowlist.js';
 import { parseIpRange } from '../../lib/net/address.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import type { CompatApi, CompatDeps } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
 import type { AgentSettings } from './agent.js';

@@ -4,10 +4,10 @@
  */
 
 import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { DATACENTER } from '../consul/json-entries.js';
 import type { DnsBackend } from './backend.js';
 import {

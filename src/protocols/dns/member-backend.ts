@@ -1,57 +1,72 @@
 /** The DNS backend of a member, which reads its own tree and applies its access rules. */
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
-import { type CallContext, createFaultHandler } from '../../api/fault-isolation.js';
+
+import type { CatalogCache, ServiceNamesSubscription } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { servicePath } from '../../codec/instance.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { extractHost } from '../../lib/net/address.js';
+import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
-import { createEnvironment } from '../environment.js';
 import type { CachedService, DnsBackend, ResolvedName } from './backend.js';
 import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { parseName } from './name-parser.js';
 import { DnsServiceCache } from './service-cache.js';
-import { WatchedServiceIndex } from './service-index.js';
+import { ServiceNameTable } from './service-name-table.js';
 
 const SWEEP_MS = 60_000;
 
+const getNameTable = memoizeWeak((names: ReadonlySet<string>) => new ServiceNameTable(names));
+
 export class MemberDnsBackend implements DnsBackend {
-  readonly #context: CallContext;
+  readonly #context: Pick<ProtocolContext, 'service' | 'time'>;
+  readonly #namespace: string;
   readonly #catalogCache: CatalogCache;
   readonly #serviceCache: DnsServiceCache;
-  readonly #serviceIndex: WatchedServiceIndex;
+  /** Queries for nonexistent names are resolved from these, so a flood of them loads no service. */
+  #serviceNames: ServiceNamesSubscription;
   readonly #stopSweeping: () => void;
-  #waitingQueries = 0;
+  /** One callback for each query that waits for the service names. */
+  readonly #waitingQueries = new Set<() => void>();
 
-  constructor({ service, logger, time }: Pick<ProtocolContext, 'service' | 'logger' | 'time'>) {
-    this.#context = { service, onFault: createFaultHandler(logger), deps: createEnvironment(time) };
-    const ticker = new SharedTicker(time);
-    this.#catalogCache = new CatalogCache({ ...this.#context, ticker });
+  constructor(context: Pick<ProtocolContext, 'service' | 'api' | 'namespace' | 'time'>) {
+    const { service, api, namespace = '' } = context;
+    this.#context = context;
+    this.#namespace = namespace;
+    this.#catalogCache = api.catalogCache;
     this.#serviceCache = new DnsServiceCache(this.#catalogCache, service.access);
-    this.#stopSweeping = ticker.add(SWEEP_MS, () => this.#serviceCache.sweep());
-    this.#serviceIndex = new WatchedServiceIndex(this.#context);
+    this.#stopSweeping = api.ticker.add(SWEEP_MS, () => this.#serviceCache.sweep());
+    this.#serviceNames = this.#watchServiceNames();
   }
 
   /**
-   * Waits briefly for the service index to load, and resolves to whether it did. A short delay does
-   * less harm than the alternatives: clients would trust an empty response, and SERVFAIL makes some
-   * proxies drop a request.
+   * Waits briefly for the service names to load, and resolves to whether they did. A short delay
+   * does less harm than the alternatives: clients would trust an empty response, and SERVFAIL makes
+   * some proxies drop a request.
    */
   waitUntilReady(): true | Promise<boolean> {
-    if (this.#serviceIndex.isReady) return true;
-    if (this.#waitingQueries >= DNS_WAITING_MAX) return Promise.resolve(false);
-    this.#waitingQueries += 1;
+    if (this.#serviceNames.getNames() !== undefined) return true;
+    if (this.#waitingQueries.size >= DNS_WAITING_MAX) return Promise.resolve(false);
+    if (this.#serviceNames.isClosed) {
+      this.#serviceNames.stop();
+      this.#serviceNames = this.#watchServiceNames();
+    }
     return new Promise((resolve) => {
-      const finish = (isIndexReady: boolean): void => {
+      const finish = (): void => {
         cancelTimeout();
-        unsubscribe();
-        this.#waitingQueries -= 1;
-        resolve(isIndexReady);
+        this.#waitingQueries.delete(finish);
+        resolve(this.#serviceNames.getNames() !== undefined);
       };
-      const cancelTimeout = this.#context.deps.after(DNS_WAIT_MS_MAX, () => finish(false));
-      const unsubscribe = this.#serviceIndex.whenReady(() => finish(true));
+      const cancelTimeout = this.#context.time.after(DNS_WAIT_MS_MAX, finish);
+      this.#waitingQueries.add(finish);
+    });
+  }
+
+  #watchServiceNames(): ServiceNamesSubscription {
+    return this.#catalogCache.watchServiceNames(this.#namespace, () => {
+      if (this.#waitingQueries.size === 0 || this.#serviceNames.getNames() === undefined) return;
+      for (const finish of this.#waitingQueries) finish();
     });
   }
 
@@ -65,7 +80,7 @@ export class MemberDnsBackend implements DnsBackend {
   }
 
   readService(service: string, principal: Principal): Promise<ServiceState> {
-    return this.#catalogCache.read(service, principal);
+    return this.#catalogCache.read(service, { ...principal, namespace: this.#namespace });
   }
 
   cacheService(
@@ -73,7 +88,7 @@ export class MemberDnsBackend implements DnsBackend {
     principal: Principal,
     instances: readonly Instance[],
   ): CachedService | undefined {
-    return this.#serviceCache.add(service, principal, instances);
+    return this.#serviceCache.add(service, { ...principal, namespace: this.#namespace }, instances);
   }
 
   getNameServers(): readonly string[] {
@@ -82,8 +97,8 @@ export class MemberDnsBackend implements DnsBackend {
 
   close(): void {
     this.#stopSweeping();
-    this.#serviceIndex.close();
-    this.#catalogCache.close();
+    this.#serviceCache.close();
+    this.#serviceNames.stop();
   }
 
   /**
@@ -95,7 +110,10 @@ export class MemberDnsBackend implements DnsBackend {
     const mayRead = (service: string) => access.allows(identities, 'read', servicePath(service));
     const isVisible = (service: string) =>
       mayRead(service) && access.isVisibleByAcl(identities, servicePath(service));
-    const parsedName = parseName(name, this.#serviceIndex.filter(isVisible));
+    const names = this.#serviceNames.getNames();
+    if (names === undefined)
+      throw new RollcallError('UNAVAILABLE', 'the service names are not loaded');
+    const parsedName = parseName(name, getNameTable(names).filter(isVisible));
     if (parsedName !== undefined) return parsedName;
     // If the name refers to a service that the client may read (`web` for `_web._tcp` or
     // `canary.web`), report it as nonexistent rather than denied, even though that service is not

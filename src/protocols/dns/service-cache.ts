@@ -53,6 +53,11 @@ export class DnsServiceCache {
       }
     }
   }
+
+  close(): void {
+    for (const entry of this.#entries.values()) entry.stop();
+    this.#entries.clear();
+  }
 }
 
 class CacheEntry implements CachedService {

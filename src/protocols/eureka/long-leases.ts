@@ -61,16 +61,19 @@ export function startLeaseRenewer(deps: CompatDeps): () => void {
 }
 
 async function renewSessions(
-  { catalogCache, ttlRegistrations, time }: CompatDeps,
+  { catalogCache, ttlRegistrations, namespace, time }: CompatDeps,
   signal: AbortSignal,
 ): Promise<void> {
-  const { services } = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
+  const { services } = await catalogCache.readAll({
+    identities: [LOCAL_MEMBER_IDENTITY],
+    namespace,
+  });
   for (const instance of [...services.values()].flat()) {
     if (signal.aborted) return;
     const { renewUntil = 0 } = getEurekaMetadata(instance.extension);
     if (time.wallMs() >= renewUntil + RENEWAL_INTERVAL_MS) continue;
     try {
-      const owner = await ttlRegistrations.resolveCheckOwner(instance, DELEGATION);
+      const owner = await ttlRegistrations.resolveCheckOwner(instance, DELEGATION, namespace);
       await ttlRegistrations.renew(instance, owner);
     } catch (error) {
       // The registration has ended, has another owner, or its owner has lost its permission.

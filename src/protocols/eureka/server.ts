@@ -3,12 +3,12 @@
  * without changes.
  */
 
+import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import type { TtlCaller, TtlSpec } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
 import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
 import { toStateEnum } from '../../rpc/proto-conversions.js';
 import { fromJson } from '../../rpc/proto-json.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import {
   type CompatApi,
   type CompatDeps,
@@ -50,7 +50,7 @@ function createResponse(format: Format, body: string | Buffer): CompatResponse {
 const ALL_SERVICES = '';
 
 async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
-  const catalog = await deps.catalogCache.readAll({ identities });
+  const catalog = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
   // Every instance that a client has seen must get a tombstone when it is removed.
   await getTombstones(deps).refresh();
   // Record a fixed poll interval for Eureka clients, which determines how long draining instances
@@ -90,9 +90,9 @@ function createVipHandler(field: VipField): CompatRoute['handle'] {
 
 async function readService(
   { pathParams, identities }: CompatRequest,
-  { catalogCache }: CompatDeps,
+  { catalogCache, namespace }: CompatDeps,
 ) {
-  const principal = { identities };
+  const principal = { identities, namespace };
   return catalogCache.read(
     await catalogCache.resolveServiceName(pathParams.app!, principal),
     principal,
@@ -115,7 +115,7 @@ async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<Co
 /** Finds an instance by its ID alone. If several services have the ID, the first by name wins. */
 async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const { identities, pathParams } = request;
-  const { services } = await deps.catalogCache.readAll({ identities });
+  const { services } = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
   for (const [app, instances] of services)
     if (instances.some(({ id }) => id === pathParams.id))
       return getInstance({ ...request, pathParams: { ...pathParams, app } }, deps);
@@ -185,8 +185,11 @@ export function startEurekaServer(context: ProtocolContext): Promise<ProtocolSer
  */
 const WRITE_TIMEOUT_MS = 4_000;
 
-function toTtlCaller({ identities, address, signal }: CompatRequest): TtlCaller {
-  return { principal: { identities }, address, timeoutMs: WRITE_TIMEOUT_MS, signal };
+function toTtlCaller(
+  { identities, address, signal }: CompatRequest,
+  namespace: string | undefined,
+): TtlCaller {
+  return { principal: { identities, namespace }, address, timeoutMs: WRITE_TIMEOUT_MS, signal };
 }
 
 function toTarget({ pathParams }: CompatRequest) {
@@ -199,7 +202,7 @@ function readDirtyAt({ query }: CompatRequest): number | undefined {
 
 async function register(
   request: CompatRequest,
-  { ttlRegistrations, time }: CompatDeps,
+  { ttlRegistrations, namespace, time }: CompatDeps,
 ): Promise<CompatResponse> {
   const { protocolData, ...registration } = parseRegistration(
     request.pathParams.app!,
@@ -213,7 +216,7 @@ async function register(
   };
   await ttlRegistrations.register(
     fromJson('RegisterTtlRequest', message),
-    { ...toTtlCaller(request), checks: getLeaseDelegation({ protocolData }) },
+    { ...toTtlCaller(request, namespace), checks: getLeaseDelegation({ protocolData }) },
     {
       extension: { protocolData },
       merge: (requested, existing) =>
@@ -226,10 +229,10 @@ async function register(
 /** Renews the lease, and applies `update` to the instance. Returns the instance as it was before. */
 function renewLease(
   request: CompatRequest,
-  { ttlRegistrations, time }: CompatDeps,
+  { ttlRegistrations, namespace, time }: CompatDeps,
   update = (current: TtlSpec) => current,
 ) {
-  return ttlRegistrations.renew(toTarget(request), toTtlCaller(request), (current) => {
+  return ttlRegistrations.renew(toTarget(request), toTtlCaller(request, namespace), (current) => {
     const updated = extendLease(update(current), current, time.wallMs());
     return updated === current ? undefined : updated;
   });
@@ -252,10 +255,10 @@ function renew(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse
 
 function deregister(
   request: CompatRequest,
-  { ttlRegistrations }: CompatDeps,
+  { ttlRegistrations, namespace }: CompatDeps,
 ): Promise<CompatResponse> {
   return catchNotFound(async () => {
-    await ttlRegistrations.deregister(toTarget(request), toTtlCaller(request));
+    await ttlRegistrations.deregister(toTarget(request), toTtlCaller(request, namespace));
     return { status: 200 };
   });
 }

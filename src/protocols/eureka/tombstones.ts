@@ -48,8 +48,8 @@ class Tombstones {
    * the unfiltered catalog.
    */
   async refresh(): Promise<CatalogState> {
-    const { catalogCache, time } = this.#deps;
-    const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
+    const { catalogCache, namespace, time } = this.#deps;
+    const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY], namespace });
     const previous = this.#catalog;
     this.#catalog = catalog;
     if (catalog.services !== previous?.services)

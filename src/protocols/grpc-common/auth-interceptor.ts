@@ -2,13 +2,16 @@
 
 import type { FaultHandler } from '../../api/fault-isolation.js';
 import type { SharedTicker } from '../../api/shared-ticker.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import type { Time } from '../../lib/environment.js';
 import type { TokenIdentity } from '../../model/access.js';
 import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
-import type { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type {
+  RemoteClient,
+  TokenAuthenticator,
+  TokenValidator,
+} from '../../security/auth/token-authenticator.js';
 import type { Service } from '../../server/member-api.js';
 import { toCallStatus } from './error-status.js';
 import { getIdentities, getPeerAddress } from './principal.js';
@@ -28,9 +31,8 @@ export interface AuthContext {
 }
 
 export const AUTHORIZATION_HEADER = 'authorization';
-const TOKEN_IDENTITY_PREFIX = 'token:';
-/** How often a stream's token is checked for rotation. */
-const ROTATION_CHECK_INTERVAL_MS = 1_000;
+/** How often the token of a stream is checked while it sends nothing. */
+const TOKEN_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * Wraps a handler so that its call carries the identity of the token. A call with an invalid token
@@ -66,10 +68,11 @@ export function withAuthentication(
   ): unknown => {
     if (authResult instanceof RollcallError) return rejectCall(authResult, call, reply);
     call.addIdentity(authResult.identity);
-    if (reply === undefined && authResult.expiresAt > 0)
-      closeOnTokenExpiry(authResult.expiresAt, call, context);
-    if (reply === undefined && authResult.identity.startsWith(TOKEN_IDENTITY_PREFIX))
-      closeOnTokenRotation(getAuthorization(call)!, call, context);
+    if (reply === undefined) {
+      const header = getAuthorization(call)!;
+      const validate = tokenAuthenticator.createValidator(header, authResult, toRemoteClient(call));
+      guardStream(call, { expiresAt: authResult.expiresAt, validate }, context);
+    }
     return admit(call, reply);
   };
   return (call, reply) => {
@@ -80,10 +83,7 @@ export function withAuthentication(
       return rejectCall(invalidArgument(namespaceError), call, reply);
     const header = getAuthorization(call);
     if (header === undefined) return admit(call, reply);
-    const authResult = tokenAuthenticator.identify(header, {
-      address: getPeerAddress(call),
-      isLocal: call.isLocal,
-    });
+    const authResult = tokenAuthenticator.identify(header, toRemoteClient(call));
     if (!(authResult instanceof Promise)) return onAuthenticated(authResult, call, reply);
     call.pause();
     return authResult.catch(onFault).then((resolvedIdentity) => {
@@ -93,50 +93,34 @@ export function withAuthentication(
   };
 }
 
+function toRemoteClient(call: AnyCall): RemoteClient {
+  return { address: getPeerAddress(call), isLocal: call.isLocal };
+}
+
 const CONNECTION_LIMIT_MESSAGE =
   'this member is near its connection limit and this client has the most connections: use fewer, or try another member';
 
 /**
- * Closes a stream when the token that opened it expires. The client then reconnects with a newer
- * token.
+ * Ends a stream once its token is no longer valid, and lets it send nothing after that. The client
+ * then reconnects with a newer token, if it has one.
  */
-function closeOnTokenExpiry(expiresAt: number, call: AnyCall, { deps }: AuthContext): void {
-  let cancel: Cancel;
-  const expire = (): void => {
-    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has expired');
-    call.emit('error', toCallStatus(error));
-  };
-  const scheduleExpiry = (): void => {
-    const remainingMs = expiresAt - deps.wallMs();
-    cancel = deps.after(
-      Math.min(remainingMs, TIMER_MS_MAX),
-      remainingMs > TIMER_MS_MAX ? scheduleExpiry : expire,
-    );
-  };
-  scheduleExpiry();
-  call.once('close', () => cancel());
-}
-
-/**
- * Closes a stream when its token is rotated, so that a stream opened with a leaked token does not
- * stay open.
- */
-function closeOnTokenRotation(
-  header: string,
+function guardStream(
   call: AnyCall,
-  { tokenAuthenticator, ticker, deps, service }: AuthContext,
+  { expiresAt, validate }: { readonly expiresAt: number; readonly validate: TokenValidator },
+  { ticker, deps }: AuthContext,
 ): void {
-  const { access } = service;
-  let policyVersion: object | undefined;
-  let expiresAt = 0;
-  const cancel = ticker.add(ROTATION_CHECK_INTERVAL_MS, () => {
-    // There may be hundreds of thousands of streams, so look up their tokens only after an RBAC
-    // rule has changed.
-    if (access.rulesVersion !== policyVersion) expiresAt = tokenAuthenticator.replacedAt(header);
-    policyVersion = access.rulesVersion;
-    if (expiresAt > deps.wallMs()) return;
-    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was rotated');
-    call.revoke(toCallStatus(error));
+  const endIfInvalid = (): void => {
+    const error = call.isOver ? undefined : validate();
+    if (error === undefined) return;
+    // An ordinary expiry must not start the grace period of the client's session.
+    if (expiresAt > 0 && expiresAt <= deps.wallMs()) call.emit('error', toCallStatus(error));
+    else call.revoke(toCallStatus(error));
+  };
+  call.setWriteGuard(() => {
+    if (validate() === undefined) return true;
+    // The member's API must not be called from inside one of its own callbacks.
+    deps.defer(endIfInvalid);
+    return false;
   });
-  call.once('close', cancel);
+  call.once('close', ticker.add(TOKEN_CHECK_INTERVAL_MS, endIfInvalid));
 }

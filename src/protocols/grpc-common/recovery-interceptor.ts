@@ -4,9 +4,9 @@
  */
 
 import type { FaultHandler } from '../../api/fault-isolation.js';
+import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method } from '../../rpc/message-types.js';
-import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
 import type { ServerCall } from './server-call.js';
 
@@ -23,6 +23,7 @@ export type AnyCall = Pick<
   | 'markAuthorized'
   | 'authenticatedIdentities'
   | 'addIdentity'
+  | 'setWriteGuard'
   | 'pause'
   | 'resume'
   | 'once'

@@ -127,6 +127,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #status: WireStatus | undefined;
   #isOver = false;
   #isRevoked = false;
+  #mayWrite: (() => boolean) | undefined;
   /** Whether the call ended because its connection was lost. */
   #wasLost = false;
   /** The number of `pause` calls not yet matched by `resume`. */
@@ -203,6 +204,11 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#authenticatedIdentities = [...this.#authenticatedIdentities, identity];
   }
 
+  /** Discards each message for which `mayWrite` returns false. The caller must then end the call. */
+  setWriteGuard(mayWrite: () => boolean): void {
+    this.#mayWrite = mayWrite;
+  }
+
   /** Returns the deadline in wall-clock milliseconds, or Infinity if there is none. */
   getDeadline(): number {
     return this.#deadline;
@@ -245,7 +251,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
    * 'close' if the connection was cut. Returns false if the send buffer is full.
    */
   write(message: Response, onWritten?: () => void): boolean {
-    if (this.isOver) return false;
+    if (this.isOver || this.#mayWrite?.() === false) return false;
     return this.#send(this.#route.method.responseSerialize(message as never), onWritten);
   }
 

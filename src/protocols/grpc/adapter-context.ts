@@ -3,20 +3,16 @@
  * progress, and the long-running calls that must be redirected when the member shuts down.
  */
 
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
-import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
-import { StreamRegistrations } from '../../api/stream-registration.js';
-import { TtlRegistrations } from '../../api/ttl-registration.js';
-import type { ConnectionFence } from '../../model/command.js';
-import type { RollcallError } from '../../model/errors.js';
-import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
-import type { Service } from '../../server/member-api.js';
+import type { ApiContext } from '../../api/api-context.js';
 import type {
   ProtocolContext,
   ProtocolMetrics,
   ProtocolTlsConfig,
-} from '../../server/protocol-adapter.js';
+} from '../../api/protocol-adapter.js';
+import { StreamRegistrations } from '../../api/stream-registration.js';
+import type { ConnectionFence } from '../../model/command.js';
+import type { RollcallError } from '../../model/errors.js';
+import type { Service } from '../../server/member-api.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import { EncodedInstanceCache } from './encoded-instance-cache.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
@@ -29,30 +25,21 @@ export interface LongCall {
   fail(error: RollcallError): void;
 }
 
-export interface GrpcContext {
+export interface GrpcContext extends Omit<ApiContext, 'close'> {
   readonly service: Service;
   readonly metrics: ProtocolMetrics;
   readonly tls?: ProtocolTlsConfig | undefined;
   readonly deps: ProtocolEnvironment;
-  readonly onFault: FaultHandler;
   readonly epochInterceptor: EpochInterceptor;
   readonly callers: UnaryCallerPool;
   readonly longCalls: Set<LongCall>;
   readonly streamRegistrations: StreamRegistrations;
-  readonly ttlRegistrations: TtlRegistrations;
   /** The number of instances buffered for slow clients, across all subscriptions on this member. */
   readonly waiting: { total: number };
   readonly backups: { inProgress: number };
   readonly snapshots: SnapshotQueue;
   readonly writeBatcher: WriteBatcher;
   readonly instances: EncodedInstanceCache;
-  /**
-   * Shared cache of service state, used for subscribers that receive instances with routing (such
-   * as traffic splits) already applied.
-   */
-  readonly catalogCache: CatalogCache;
-  readonly ticker: SharedTicker;
-  readonly tokenAuthenticator: TokenAuthenticator;
   readonly diagnostics?: ProtocolContext['diagnostics'];
 }
 
@@ -61,37 +48,23 @@ export interface GrpcContext {
  * restarts.
  */
 export function createContext(
-  options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls'> &
-    Pick<ProtocolContext, 'logger' | 'ownerHash' | 'diagnostics'>,
+  options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls' | 'diagnostics'> &
+    Pick<ProtocolContext, 'api'>,
 ): GrpcContext {
-  const { logger, ownerHash, ...sharedOptions } = options;
+  const { api, ...sharedOptions } = options;
   const { deps, service } = sharedOptions;
-  const baseContext = {
-    ...sharedOptions,
-    onFault: createFaultHandler(logger),
-    ticker: new SharedTicker(deps),
-  };
+  const baseContext = { ...api, ...sharedOptions };
   return {
     ...baseContext,
     epochInterceptor: new EpochInterceptor(service.status().clusterEpoch),
     callers: new UnaryCallerPool(baseContext),
     longCalls: new Set(),
     streamRegistrations: new StreamRegistrations(baseContext),
-    ttlRegistrations: new TtlRegistrations(baseContext),
     waiting: { total: 0 },
     backups: { inProgress: 0 },
     snapshots: new SnapshotQueue(deps),
     writeBatcher: new WriteBatcher(deps),
     instances: new EncodedInstanceCache(),
-    catalogCache: new CatalogCache(baseContext),
-    tokenAuthenticator: new TokenAuthenticator({
-      member: service.status().self.name,
-      access: service.access,
-      ownerHash,
-      logger,
-      metrics: sharedOptions.metrics,
-      deps,
-    }),
   };
 }
 

@@ -7,12 +7,12 @@
 import type { EventEmitter } from 'node:events';
 import type { Server, ServiceDefinition } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
+import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { services } from '../../rpc/service-definitions.js';
 import type { BoundListener } from '../../rpc/tcp-listener.js';
 import type { Service } from '../../server/member-api.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
@@ -50,8 +50,8 @@ export async function startGrpcServer(
   context: ProtocolContext,
   { everyMs, timeoutMs }: Keepalive = KEEPALIVE,
 ): Promise<ProtocolServer> {
-  const { service, metrics, logger, tls, ownerHash, diagnostics, time } = context;
-  const contextOptions = { service, metrics, logger, tls, ownerHash, diagnostics };
+  const { service, api, metrics, tls, diagnostics, time } = context;
+  const contextOptions = { service, api, metrics, tls, diagnostics };
   const grpcContext = createContext({ ...contextOptions, deps: createEnvironment(time) });
   const server = new WireServer({
     everyMs,
@@ -80,7 +80,6 @@ export async function startGrpcServer(
       await server.close(withinMs);
       health.stop();
       grpcContext.callers.close();
-      grpcContext.catalogCache.close();
     },
   };
 }

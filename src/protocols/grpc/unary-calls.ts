@@ -14,6 +14,7 @@ import {
   type OperationRequest,
   type SuccessDelivery,
 } from '../../api/operation.js';
+import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
 import { resolveClientAddress } from '../../api/registration.js';
 import type { Clock } from '../../lib/environment.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
@@ -23,7 +24,6 @@ import {
   SLOW_REQUEST_MS,
 } from '../../model/limits.js';
 import type { Attachment, Delivery, Request, Service } from '../../server/member-api.js';
-import type { ProtocolMetrics } from '../../server/protocol-adapter.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
 import type { AnyCall, AnyReply } from '../grpc-common/recovery-interceptor.js';

@@ -55,6 +55,8 @@ export interface CompatResponse {
 export interface CompatDeps {
   readonly time: Time;
   readonly service: Service;
+  /** The listener's fixed namespace, if it has one. Principals must name it. */
+  readonly namespace?: string | undefined;
   readonly catalogCache: CatalogCache;
   readonly ttlRegistrations: TtlRegistrations;
   readonly managedInstances: ManagedInstances;

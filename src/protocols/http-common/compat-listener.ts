@@ -12,6 +12,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
 import { SharedBudget } from '../../admission/fair-share.js';
 import type { Principal } from '../../api/member-fanout.js';
+import type { ProtocolMetrics, ProtocolServer } from '../../api/protocol-adapter.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
@@ -20,7 +21,7 @@ import {
   HTTP_BODY_BYTES_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
 } from '../../model/limits.js';
-import type { ProtocolMetrics, ProtocolServer } from '../../server/protocol-adapter.js';
+import type { TokenValidator } from '../../security/auth/token-authenticator.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
 import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';
@@ -35,12 +36,18 @@ export interface CompatBackend<Deps> extends ListenerDeps {
   /** The dependencies that the routes receive. */
   readonly deps: Deps;
   readonly hostCheck: Pick<HostCheck, 'validate'>;
-  /** Returns the identity for a credential, if it has one. Rejects if the credential is invalid. */
-  authenticate(authorization: string, socket: Socket): Promise<string | undefined>;
+  /** Rejects if the credential is invalid. */
+  authenticate(authorization: string, socket: Socket): Promise<Authentication>;
   /** Rejects with DENIED unless the client may use the routes that are not public. */
   authorize(principal: Principal): Promise<void>;
   /** Logs an unexpected error, and returns the error for the client. */
   onFault(error: unknown): RollcallError;
+}
+
+export interface Authentication {
+  readonly identity: string;
+  /** Absent on an agent, which receives nothing from the cluster for an invalid token. */
+  readonly validate?: TokenValidator | undefined;
 }
 
 interface CompatEnv {
@@ -84,7 +91,6 @@ class CompatDispatcher<Deps> {
   readonly #waiters = new LongPollLimiter();
   readonly #responseScheduler: ResponseScheduler;
   readonly #bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
-  readonly #closing = new AbortController();
 
   constructor(context: CompatBackend<Deps>, api: CompatApi<Deps>) {
     const { service, time, onFault } = context;
@@ -102,7 +108,7 @@ class CompatDispatcher<Deps> {
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#waiters.close();
   }
 
   /**
@@ -124,6 +130,8 @@ class CompatDispatcher<Deps> {
         if (route.isPublic !== true) await this.#requireRole(request);
         if (route.verb !== 'GET') await rejectIfDisconnected(c.env.incoming.socket, time);
         const response = await route.handle(request, this.#context.deps);
+        const tokenError = hasWaited ? request.validate?.() : undefined;
+        if (tokenError !== undefined) throw tokenError;
         if (!hasWaited) recordRequest('OK');
         return await this.#send(c, response, hasWaited);
       } catch (error) {
@@ -139,19 +147,22 @@ class CompatDispatcher<Deps> {
     return this.#context.authorize(principal);
   }
 
-  async #buildRequest(c: Context<CompatEnv>, onWait: () => void): Promise<CompatRequest> {
+  async #buildRequest(
+    c: Context<CompatEnv>,
+    onWait: () => void,
+  ): Promise<CompatRequest & Pick<Authentication, 'validate'>> {
     const { incoming } = c.env;
     const { headers } = incoming;
     const query = new URLSearchParams(QUERY_PATTERN.exec(incoming.url!)?.[1]);
     rejectBrowserWrites(incoming);
-    const { identities, address } = await this.#identify(incoming, query);
+    const { identities, address, validate } = await this.#identify(incoming, query);
     const hostError = this.#context.hostCheck.validate(incoming, identities);
     if (hostError !== undefined) throw hostError;
     const bytes = async (bytesMax: number) => {
       const body = await readBody(incoming, this.#bodyBudget, bytesMax);
-      // Authenticate again, because a client can delay its body until its token has expired or been
-      // rotated.
-      await this.#identify(incoming, query);
+      // A client can delay its body until its token has expired or been rotated.
+      const tokenError = validate?.();
+      if (tokenError !== undefined) throw tokenError;
       return body;
     };
     return {
@@ -162,14 +173,16 @@ class CompatDispatcher<Deps> {
       headers,
       identities,
       address,
+      validate,
       signal: incoming.method === 'GET' ? undefined : c.req.raw.signal,
       text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
       bytes,
       longPoll: async (task) => {
         onWait();
-        const release = this.#waiters.acquire(incoming.socket, identities);
+        const closing = new AbortController();
+        const release = this.#waiters.acquire(incoming.socket, identities, () => closing.abort());
         try {
-          const result = await task(AbortSignal.any([c.req.raw.signal, this.#closing.signal]));
+          const result = await task(AbortSignal.any([c.req.raw.signal, closing.signal]));
           await this.#responseScheduler.wait();
           return result;
         } finally {
@@ -182,20 +195,22 @@ class CompatDispatcher<Deps> {
   async #identify(
     { socket, headers }: IncomingMessage,
     query: URLSearchParams,
-  ): Promise<Pick<CompatRequest, 'identities' | 'address'>> {
+  ): Promise<Pick<CompatRequest, 'identities' | 'address'> & Pick<Authentication, 'validate'>> {
     const { error: admissionError, authenticatedIdentities, keep } = this.clients.get(socket)!;
     // If the connection itself was rejected when it was accepted, fail the request with that error
     // without checking its token.
     if (admissionError !== undefined) throw admissionError;
     const address = unmapIpv4(socket.remoteAddress ?? '');
     const authorization = this.#api.getAuthorization({ headers, query });
-    const identity = authorization && (await this.#context.authenticate(authorization, socket));
+    const token = authorization
+      ? await this.#context.authenticate(authorization, socket)
+      : undefined;
     const identities = [
       `ip:${address}`,
       ...authenticatedIdentities,
-      ...(identity ? [identity] : []),
+      ...(token ? [token.identity] : []),
     ];
-    if (keep(identities)) return { identities, address };
+    if (keep(identities)) return { identities, address, validate: token?.validate };
     throw connectionLimitError();
   }
 

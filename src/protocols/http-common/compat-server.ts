@@ -1,51 +1,28 @@
 /** Serves a compatibility API on a member, with the member's authentication and data. */
 
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../api/fault-isolation.js';
 import { withLocalClient } from '../../api/local-client.js';
 import { ManagedInstances } from '../../api/managed-instances.js';
 import { authorize } from '../../api/member-operations.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
-import { TtlRegistrations } from '../../api/ttl-registration.js';
+import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
-import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import type { CompatApi, CompatDeps } from './compat-api.js';
 import { type CompatBackend, startCompatListener } from './compat-listener.js';
 import { HostCheck } from './host-check.js';
 
-export async function startCompatServer(
+export function startCompatServer(
   context: ProtocolContext,
   api: CompatApi,
 ): Promise<ProtocolServer> {
-  const backend = createBackend(context);
-  const listener = await startCompatListener(backend, api);
-  return {
-    address: listener.address,
-    close: (withinMs) => {
-      const closed = listener.close(withinMs);
-      backend.deps.catalogCache.close();
-      return closed;
-    },
-  };
+  return startCompatListener(createBackend(context), api);
 }
 
 function createBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
-  const { service, metrics, logger, ownerHash, time } = context;
-  const env = createEnvironment(time);
-  const onFault = createFaultHandler(logger);
-  const callContext = { service, onFault, deps: env, ticker: new SharedTicker(env) };
-  const tokenAuthenticator = new TokenAuthenticator({
-    member: service.status().self.name,
-    access: service.access,
-    ownerHash,
-    metrics,
-    logger,
-    deps: env,
-  });
+  const { service, time, namespace } = context;
+  const { onFault, catalogCache, ttlRegistrations, tokenAuthenticator } = context.api;
+  const callContext = { service, onFault, deps: createEnvironment(time) };
   const withClient: CompatDeps['withClient'] = (principal, action, signal) =>
     withLocalClient(callContext, { principal, timeoutMs: 0, signal }, action);
   return {
@@ -55,23 +32,21 @@ function createBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
     deps: {
       service,
       time,
-      catalogCache: new CatalogCache(callContext),
-      ttlRegistrations: new TtlRegistrations({
-        ...callContext,
-        namespace: context.settings?.namespace,
-      }),
+      namespace,
+      catalogCache,
+      ttlRegistrations,
       managedInstances: new ManagedInstances(callContext),
       run: (operation, message, principal) =>
         withClient(principal, (localClient) => localClient.run(operation, message)),
       withClient,
     },
     authenticate: async (authorization, socket) => {
-      const result = await tokenAuthenticator.identify(authorization, {
-        address: unmapIpv4(socket.remoteAddress ?? ''),
-        isLocal: isFromThisMachine(socket),
-      });
-      if (result instanceof RollcallError) throw result;
-      return result?.identity;
+      const address = unmapIpv4(socket.remoteAddress ?? '');
+      const client = { address, isLocal: isFromThisMachine(socket) };
+      const bearer = await tokenAuthenticator.identify(authorization, client);
+      if (bearer instanceof RollcallError) throw bearer;
+      const validate = tokenAuthenticator.createValidator(authorization, bearer, client);
+      return { identity: bearer.identity, validate };
     },
     authorize: (principal) =>
       new Promise((resolve, reject) =>

@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { extractHost, formatRemoteAddress, isLoopback } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 
 /**
  * Maximum length of a DNS name. The logged host name is truncated to it, because a header can be

@@ -86,15 +86,17 @@ export class LongPollLimiter {
   #count = 0;
   /** The number of waiting requests for each quota key (see `admission/fair-share.ts`). */
   readonly #countByQuotaKey = new UsageCounter();
+  readonly #closeListeners = new Set<(error: RollcallError) => void>();
 
   /**
    * Acquires a slot and returns a function that releases it. `connection` is the client's socket,
    * or its stream on HTTP/2; its idle timeout is disabled meanwhile, because a waiting client sends
-   * nothing. Throws OVERLOADED if the client is over its fair share.
+   * nothing. `onClose` must end the wait. Throws OVERLOADED if the client is over its fair share.
    */
   acquire(
     connection: { setTimeout(ms: number): unknown },
     identities: readonly string[],
+    onClose: (error: RollcallError) => void,
   ): () => void {
     const key = quotaKey(identities);
     const usage = {
@@ -109,11 +111,19 @@ export class LongPollLimiter {
     this.#count++;
     this.#countByQuotaKey.add(key, 1);
     connection.setTimeout(0);
+    this.#closeListeners.add(onClose);
     return () => {
+      this.#closeListeners.delete(onClose);
       this.#count--;
       this.#countByQuotaKey.add(key, -1);
       connection.setTimeout(HTTP_STALL_TIMEOUT_MS);
     };
+  }
+
+  /** Ends all waits, because the listener is closing. */
+  close(): void {
+    const error = new RollcallError('UNAVAILABLE', 'this member is shutting down: use another one');
+    for (const onClose of [...this.#closeListeners]) onClose(error);
   }
 }
 

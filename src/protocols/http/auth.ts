@@ -8,12 +8,15 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
 import type { SharedBudget } from '../../admission/fair-share.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { formatHostPort, isLoopback, unmapIpv4 } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { UI_SESSION_HEADER } from '../../model/ui-headers.js';
-import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type {
+  TokenAuthenticator,
+  TokenValidator,
+} from '../../security/auth/token-authenticator.js';
 import type { Service } from '../../server/member-api.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { parseHostName } from '../http-common/host-check.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
@@ -29,8 +32,8 @@ export interface HttpClient {
   readonly isLocalClient: boolean;
   /** Whether the client presented a certificate or a token. */
   readonly hasCredential: boolean;
-  /** When the client's token expires, in Unix milliseconds. 0 means never. */
-  readonly expiresAt: number;
+  /** Checks the client's token again. Absent without a token, and on an agent. */
+  readonly validate?: TokenValidator;
   /** The session of the web UI that authenticated the request, if one did. */
   readonly session?: UiSession;
 }
@@ -56,22 +59,10 @@ export class HttpAuthenticator {
   readonly #tokenAuthenticator: TokenAuthenticator;
   readonly #service: Service;
 
-  constructor(
-    options: Pick<ProtocolContext, 'service' | 'metrics' | 'logger' | 'ownerHash' | 'time'>,
-  ) {
-    const { service, metrics, logger, ownerHash, time } = options;
-    const { access } = service;
+  constructor({ service, api, time }: Pick<ProtocolContext, 'service' | 'api' | 'time'>) {
     this.#service = service;
     this.sessions = new UiSessions(time);
-    const memberName = service.status().self.name;
-    this.#tokenAuthenticator = new TokenAuthenticator({
-      member: memberName,
-      access,
-      ownerHash,
-      metrics,
-      logger,
-      deps: time,
-    });
+    this.#tokenAuthenticator = api.tokenAuthenticator;
   }
 
   /** Authenticates by the Authorization header, or else by a session of the web UI. */
@@ -135,17 +126,19 @@ export class HttpAuthenticator {
     const baseIdentities = [`ip:${address}`, ...certificateIdentities];
     if (authorization === undefined) {
       const hasCredential = certificateIdentities.length > 0;
-      return { identities: baseIdentities, address, isLocalClient, hasCredential, expiresAt: 0 };
+      return { identities: baseIdentities, address, isLocalClient, hasCredential };
     }
     const authResult = await this.#tokenAuthenticator.identify(authorization, { address, isLocal });
     if (authResult instanceof RollcallError) return authResult;
-    const { identity, expiresAt } = authResult;
     return {
-      identities: [...baseIdentities, identity],
+      identities: [...baseIdentities, authResult.identity],
       address,
       isLocalClient,
       hasCredential: true,
-      expiresAt,
+      validate: this.#tokenAuthenticator.createValidator(authorization, authResult, {
+        address,
+        isLocal,
+      }),
     };
   }
 }

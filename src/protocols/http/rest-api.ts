@@ -4,12 +4,8 @@
  * 9457 problem documents.
  */
 import type { Hono } from 'hono';
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../api/fault-isolation.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
-import { TtlRegistrations } from '../../api/ttl-registration.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { RollcallError } from '../../model/errors.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { createEnvironment } from '../environment.js';
 import { LongPollLimiter } from '../http-common/request-limits.js';
 import { type HttpEnv, localOnlyError } from './auth.js';
@@ -22,22 +18,21 @@ import { ROUTES } from './routes/route-table.js';
 export interface HttpApi {
   readonly routes: Hono<HttpEnv>;
   readonly deps: RouteDeps;
-  /** Closes the API and ends all waiting requests. */
+  /** Ends all waiting requests and streams. */
   close(): void;
 }
 
 export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): HttpApi {
-  const { service, metrics, logger, tls, diagnostics } = protocolContext;
-  const onFault = createFaultHandler(logger);
+  const { service, metrics, tls, diagnostics } = protocolContext;
+  const { onFault, ticker, catalogCache, ttlRegistrations } = protocolContext.api;
   const env = createEnvironment(protocolContext.time);
-  const context = { service, onFault, deps: env, ticker: new SharedTicker(env) };
-  const catalogCache = new CatalogCache(context);
-  const ttlRegistrations = new TtlRegistrations(context);
-  const { access, connections } = service;
-  const streamBase = { deps: env, ticker: context.ticker, access };
+  const context = { service, onFault, deps: env, ticker };
+  const { connections } = service;
+  const streamBase = { deps: env, ticker };
+  const longPollLimiter = new LongPollLimiter();
   const streams = {
     ...streamBase,
-    longPollLimiter: new LongPollLimiter(),
+    longPollLimiter,
     sendBufferBudget: connections.sendBufferBudget,
   };
   const member = { service, deps: env, tls, diagnostics };
@@ -52,7 +47,7 @@ export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): Htt
     authorize: (route, c) => checkLocalOnly(route, c, deps),
     rejectMethod,
   });
-  return { routes, deps, close: () => catalogCache.close() };
+  return { routes, deps, close: () => longPollLimiter.close() };
 }
 
 function rejectMethod(c: Request, allowedVerbs: string): Response {

@@ -9,7 +9,7 @@ import { TLSSocket } from 'node:tls';
 import { getRequestListener } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { SharedBudget } from '../../admission/fair-share.js';
-import { createFaultHandler } from '../../api/fault-isolation.js';
+import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { Time } from '../../lib/environment.js';
 import { formatHostPort, parseHostPort } from '../../lib/net/address.js';
@@ -18,7 +18,6 @@ import { invalidArgument, isRollcallError, RollcallError } from '../../model/err
 import { HTTP_BODIES_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { Service } from '../../server/member-api.js';
-import type { ProtocolContext, ProtocolServer } from '../../server/protocol-adapter.js';
 import { connectionLimitError } from '../client-listener.js';
 import { HostCheck } from '../http-common/host-check.js';
 import { ResponseScheduler, serializePipelined } from '../http-common/request-limits.js';
@@ -153,8 +152,8 @@ export function createRoutes(
   const { service, registry } = context;
   const api = createApi(context);
   const app = new Hono<HttpEnv>();
-  const fault = createFaultHandler(context.logger);
-  app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : fault(error)));
+  const { onFault } = context.api;
+  app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : onFault(error)));
   // Health probes need no authentication, because a prober may have no credentials and the
   // responses reveal only the member's health.
   app.get('/livez', (c) => c.text('ok\n'));

@@ -12,7 +12,7 @@ import type { SharedTicker } from '../../api/shared-ticker.js';
 import type { Clock } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
-import type { AccessChecker } from '../../server/member-api.js';
+import type { TokenValidator } from '../../security/auth/token-authenticator.js';
 import type { LongPollLimiter } from '../http-common/request-limits.js';
 import type { HttpEnv } from './auth.js';
 import { toProblemDocument } from './problem-details.js';
@@ -56,19 +56,10 @@ function frameChunk(text: string): string {
 
 export interface EventStreamDeps {
   readonly deps: Clock;
-  readonly access: Pick<AccessChecker, 'rulesVersion'>;
   readonly ticker: SharedTicker;
   readonly longPollLimiter: LongPollLimiter;
   /** The budget of unsent bytes, shared by all listeners of this member. */
   readonly sendBufferBudget: SharedBudget;
-}
-
-/**
- * Returns the error that makes a client reconnect, so that it is authenticated and authorized
- * again.
- */
-function reconnectError(): RollcallError {
-  return new RollcallError('UNAVAILABLE', 'the access rules have changed or the token has expired');
 }
 
 export class EventStream {
@@ -83,15 +74,12 @@ export class EventStream {
   #framesChunks = false;
   readonly #deps: EventStreamDeps;
   readonly #quotaKey: string;
-  /** When the client's token expires, in Unix milliseconds. 0 means never. */
-  readonly #expiresAt: number;
+  readonly #validateToken: TokenValidator | undefined;
   /**
    * The web UI session, if any. An open stream keeps the session from idling out, and closes when
    * it expires.
    */
   readonly #session: UiSession | undefined;
-  /** Identifies the version of the RBAC rules under which the client was authorized. */
-  readonly #policyVersion: object;
   readonly #abortController = new AbortController();
   readonly #started: Promise<Response>;
   readonly #releaseSlot: () => void;
@@ -106,6 +94,8 @@ export class EventStream {
   #pendingIdLine = '';
   /** Called when the send buffer has drained, and when the stream closes. */
   onDrained: () => void = () => {};
+  /** Called at each heartbeat. True ends the stream, so that the client is authorized again. */
+  mustReconnect: () => boolean = () => false;
 
   /**
    * `heartbeatMs` is the interval between heartbeats. Throws OVERLOADED if there are too many
@@ -114,14 +104,15 @@ export class EventStream {
   constructor(c: Context<HttpEnv>, streamDeps: EventStreamDeps, heartbeatMs = HEARTBEAT_MS) {
     this.#response = c.env.outgoing as ServerResponse;
     this.#sink = this.#response;
-    const { identities, expiresAt, session } = c.get('client');
+    const { identities, validate, session } = c.get('client');
     this.#connection = getHttpChannel(c.env.incoming!);
-    this.#releaseSlot = streamDeps.longPollLimiter.acquire(this.#connection, identities);
+    this.#releaseSlot = streamDeps.longPollLimiter.acquire(this.#connection, identities, (error) =>
+      this.fail(error),
+    );
     this.#deps = streamDeps;
     this.#quotaKey = quotaKey(identities);
-    this.#expiresAt = expiresAt;
+    this.#validateToken = validate;
     this.#session = session;
-    this.#policyVersion = streamDeps.access.rulesVersion;
     this.#started = new Promise((resolve, reject) => {
       this.#resolveStarted = resolve;
       this.#rejectStarted = reject;
@@ -160,6 +151,19 @@ export class EventStream {
    * remainder follows once the buffer drains.
    */
   write(text: string | EncodedText): void {
+    if (!this.#failIfTokenInvalid()) this.#write(text);
+  }
+
+  /** The error is retryable, because the client may have a newer token when it reconnects. */
+  #failIfTokenInvalid(): boolean {
+    const cause = this.#validateToken?.();
+    if (cause === undefined) return false;
+    const text = 'the token of this stream is no longer valid: reconnect with a current one';
+    this.fail(new RollcallError('UNAVAILABLE', text, { cause }));
+    return true;
+  }
+
+  #write(text: string | EncodedText): void {
     if (this.isOver) return;
     if (!this.#response.headersSent) this.#open();
     // An empty chunk would end the response.
@@ -207,7 +211,7 @@ export class EventStream {
   end(lastEvent: string): void {
     if (this.isOver) return;
     this.write(lastEvent);
-    this.#endResponse();
+    if (!this.isOver) this.#endResponse();
   }
 
   /**
@@ -220,7 +224,8 @@ export class EventStream {
       this.#rejectStarted(error);
       return this.#close();
     }
-    this.end(`event: problem\ndata: ${JSON.stringify(toProblemDocument(error))}\n\n`);
+    this.#write(`event: problem\ndata: ${JSON.stringify(toProblemDocument(error))}\n\n`);
+    this.#endResponse();
   }
 
   #frame(text: string | EncodedText): string | Buffer {
@@ -256,14 +261,16 @@ export class EventStream {
   }
 
   #onHeartbeat(): void {
-    const { deps, access } = this.#deps;
-    const hasTokenExpired = this.#expiresAt > 0 && this.#expiresAt <= deps.wallMs();
+    const { deps } = this.#deps;
     if (this.#session?.touch() === false)
       return this.fail(
         new RollcallError('UNAUTHENTICATED', 'the session has expired: sign in again'),
       );
-    if (hasTokenExpired || access.rulesVersion !== this.#policyVersion)
-      return this.fail(reconnectError());
+    if (this.#failIfTokenInvalid()) return;
+    if (this.mustReconnect())
+      return this.fail(
+        new RollcallError('UNAVAILABLE', 'the access rules have changed: reconnect'),
+      );
     if (!this.#isFull) return this.write(`${this.#pendingIdLine}: alive\n\n`);
     // Detect a stalled client here instead of relying on the socket timeout, which never fires on
     // an HTTP/2 connection whose other streams are still active.

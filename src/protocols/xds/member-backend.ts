@@ -1,14 +1,11 @@
 /** The xDS backend of a member, which reads its own tree and applies its access rules. */
 
-import { CatalogCache } from '../../api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../api/fault-isolation.js';
+import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { toReportBatches } from '../../catalog/load-reports.js';
 import type { CallerStatus } from '../../model/subscribers.js';
-import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
 import type { Service } from '../../server/member-api.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import { type AuthContext, withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
@@ -17,23 +14,15 @@ import { ISOLATED_AFTER_MS } from './limits.js';
 
 export class MemberXdsBackend implements XdsBackend {
   readonly #service: Service;
+  readonly #namespace: string | undefined;
   readonly #authContext: AuthContext;
   readonly #catalogCache: CatalogCache;
 
-  constructor({ service, logger, metrics, ownerHash, time: deps }: ProtocolContext) {
-    const ticker = new SharedTicker(deps);
-    const context = { service, deps, ticker, onFault: createFaultHandler(logger) };
-    const tokenAuthenticator = new TokenAuthenticator({
-      member: service.status().self.name,
-      access: service.access,
-      ownerHash,
-      logger,
-      metrics,
-      deps,
-    });
+  constructor({ service, api, namespace, time: deps }: ProtocolContext) {
     this.#service = service;
-    this.#authContext = { ...context, tokenAuthenticator };
-    this.#catalogCache = new CatalogCache(context);
+    this.#namespace = namespace;
+    this.#authContext = { ...api, service, deps };
+    this.#catalogCache = api.catalogCache;
   }
 
   authenticate(
@@ -46,7 +35,11 @@ export class MemberXdsBackend implements XdsBackend {
   }
 
   watchService(service: string, { principal }: XdsClient, onChange: () => void): ServiceWatch {
-    return this.#catalogCache.watch(service, principal, onChange);
+    return this.#catalogCache.watch(
+      service,
+      { ...principal, namespace: this.#namespace },
+      onChange,
+    );
   }
 
   /** The member checks the `report` permission, as for any other caller. */
@@ -69,9 +62,5 @@ export class MemberXdsBackend implements XdsBackend {
   isIsolated(): boolean {
     const { isQuarantined, isCorrupt } = this.#service.status();
     return isQuarantined || isCorrupt || this.#service.leaderContact().ageMs >= ISOLATED_AFTER_MS;
-  }
-
-  close(): void {
-    this.#catalogCache.close();
   }
 }

@@ -51,7 +51,7 @@ export class ServiceWatches {
     try {
       entry.state = entry.watch.getState();
     } catch (error) {
-      // A member closes its views when the access rules change, which must not end the stream.
+      // A view that was closed can be loaded again, which must not end the stream.
       const wasClosed = error instanceof RollcallError && error.code === 'UNAVAILABLE';
       if (!wasClosed || entry.state === undefined) throw error;
       this.#restart(name, entry);

@@ -2,8 +2,8 @@
 
 import { SharedBudget } from '../../admission/fair-share.js';
 import { createFaultHandler } from '../../api/fault-isolation.js';
+import type { ProtocolMetrics, ProtocolServer } from '../../api/protocol-adapter.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
-import type { ProtocolMetrics, ProtocolServer } from '../../server/protocol-adapter.js';
 import { type ListenerDeps, listenForClients } from '../client-listener.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
 import { ConnectionRejector } from '../grpc-common/connection-rejector.js';

@@ -6,6 +6,7 @@
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import type { RequestWithoutId } from '../../api/local-client.js';
 import type { SuccessDelivery } from '../../api/operation.js';
+import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { encodeBody } from '../../codec/command.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Cancel } from '../../lib/environment.js';
@@ -14,7 +15,6 @@ import { NO_INDEX } from '../../model/id-types.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { READ } from '../../model/node.js';
 import type { Request } from '../../server/member-api.js';
-import type { ProtocolContext } from '../../server/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
   canServe,

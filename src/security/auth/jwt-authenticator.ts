@@ -113,6 +113,12 @@ export class JwtAuthenticator {
     return pendingCheck;
   }
 
+  /** Returns `bearer`, which `identify` returned earlier, unless its issuer has been removed. */
+  checkIssuer(bearer: TokenIdentity): AuthResult {
+    const isTrusted = this.#deps.access.issuers.has(bearer.identity.split(':')[1]!);
+    return isTrusted ? bearer : new RollcallError('UNAUTHENTICATED', UNVERIFIED_MESSAGE);
+  }
+
   #isStillValid({ bearer, issuer, keys }: VerifiedToken): boolean {
     const { access } = this.#deps;
     const isTrusted = access.issuers.get(issuer.name) === issuer.rule;

@@ -25,6 +25,7 @@ export interface TokenAuthenticatorOptions {
   readonly access: {
     token(name: string): TokenRule | undefined;
     readonly issuers: ReadonlyMap<string, IssuerRule>;
+    readonly rulesVersion: object;
     whenRulesCurrent(callback: () => void): void;
   };
   /**
@@ -63,6 +64,9 @@ export type AuthenticationResult =
   | TokenIdentity
   | RollcallError
   | Promise<TokenIdentity | RollcallError>;
+
+/** Returns UNAUTHENTICATED, from then on, once a token is no longer valid. It is cheap to call. */
+export type TokenValidator = () => RollcallError | undefined;
 
 const NO_HASH = Buffer.alloc(32);
 
@@ -130,16 +134,30 @@ export class TokenAuthenticator {
   }
 
   /**
-   * Returns the time at which the presented token expires because it was rotated, according to the
-   * current rules. Returns Infinity if it has not been rotated.
+   * Returns the validator of a header that `identify` has accepted as `bearer`. Call it before each
+   * response that follows a wait, because the token may since have expired, been rotated or revoked.
    */
-  replacedAt(header: string): number {
-    const parsedToken = parseToken(header.replace(BEARER_PREFIX, ''));
-    const tokenRule = parsedToken && this.#options.access.token(parsedToken.name);
-    if (tokenRule === undefined || matchesHash(tokenRule.hash, parsedToken!.secret))
-      return Number.POSITIVE_INFINITY;
-    const { previous } = tokenRule;
-    return matchesHash(previous?.hash, parsedToken!.secret) ? previous!.expiresAt : 0;
+  createValidator(header: string, bearer: TokenIdentity, client: RemoteClient): TokenValidator {
+    const { access, deps } = this.#options;
+    let rulesVersion: object | undefined;
+    let result: TokenIdentity | RollcallError = bearer;
+    return () => {
+      if (result instanceof RollcallError) return result;
+      // There may be hundreds of thousands of streams, so look up a token only after a rule change.
+      if (rulesVersion !== access.rulesVersion) {
+        rulesVersion = access.rulesVersion;
+        const parsedToken = parseToken(header.replace(BEARER_PREFIX, ''));
+        result =
+          parsedToken === undefined
+            ? this.#jwtAuthenticator.checkIssuer(bearer)
+            : this.#lookupToken(parsedToken, client);
+        if (result instanceof RollcallError) return result;
+      }
+      if (result.expiresAt === 0 || result.expiresAt > deps.wallMs()) return undefined;
+      const text = `the token expired at ${new Date(result.expiresAt).toISOString()}: send a newer one`;
+      result = new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
+      return result;
+    };
   }
 
   /**

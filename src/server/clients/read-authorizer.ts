@@ -68,8 +68,16 @@ export class ReadAuthorizer implements AccessChecker {
     return this.#state.tree.isAllowedByNodeAcl(path, identities, permission);
   }
 
-  hasAcl(path: string): boolean {
-    return (this.#state.tree.accessAt(path)?.aclId ?? 0) !== 0;
+  getAclId(path: string): number | undefined {
+    return this.#state.tree.accessAt(path)?.aclId;
+  }
+
+  isReadableByAclId(identities: readonly string[], aclId: number, path: string): boolean {
+    return this.#state.tree.allows(aclId, READ, identities, path);
+  }
+
+  get hasAnyAcl(): boolean {
+    return this.#state.tree.hasAnyAcl;
   }
 
   hasNoRole(identities: readonly string[]): boolean {

@@ -15,10 +15,9 @@ import type { BufferingLogger } from '../../model/log-buffer.js';
 import type { Tree } from '../../state/state-machine.js';
 import { createFileDisk } from '../../storage/file-disk.js';
 import type { DiskSpace } from '../disk/disk-space.js';
-import type { MemberView } from '../member-api.js';
+import type { MemberDiagnosticsProvider, MemberView } from '../member-api.js';
 import { findLargestNodes } from '../metrics/largest-nodes.js';
 import type { Metrics } from '../metrics/metrics.js';
-import type { MemberDiagnosticsProvider } from '../protocol-adapter.js';
 import { readProcSelfValue, readSystemLimit } from './process-limits.js';
 
 const LOOP_RESOLUTION_MS = 10;

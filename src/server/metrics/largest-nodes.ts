@@ -3,13 +3,11 @@
  * time.
  */
 
-import type { LargeNode } from '../../model/diagnostics.js';
+import type { LargeNode, LargestNodes } from '../../model/diagnostics.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
 import type { Tree } from '../../state/state-machine.js';
 
 const PAGE_OPTIONS = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false };
-
-export type LargestNodes = Awaited<ReturnType<typeof findLargestNodes>>;
 
 /**
  * Returns the top `count` nodes by size and by child count, largest first. `yieldToEventLoop` lets
@@ -19,7 +17,7 @@ export async function findLargestNodes(
   tree: () => Tree,
   count: number,
   yieldToEventLoop: () => Promise<unknown>,
-) {
+): Promise<LargestNodes> {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
   for (let pageCursor: string | undefined; ; ) {

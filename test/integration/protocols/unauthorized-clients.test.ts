@@ -3,17 +3,18 @@
  * time from other clients, and learns no names. Uses real members that enforce RBAC, with floods of
  * connections and calls next to legitimate clients.
  */
+
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { mentioning } from '../../support/errors.js';
-import { callOn, eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+import { createProtocolContext } from '../../support/protocols/fake-member.js';
+import { callOn, eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 const bearerHeaders = (token: string) => ({ authorization: `Bearer ${token}` });
 
@@ -166,14 +167,9 @@ describe('the metrics and health port', () => {
 
   async function startListener(isMetricsOpen = false): Promise<void> {
     const { service, metrics } = harness.member;
-    const context = {
-      service,
-      metrics,
-      registry: metrics.registry,
-      logger: NOOP_LOGGER,
-      isMetricsOpen,
-    };
-    const listener = await startHttpServer({ ...context, time: systemTime, listen: '127.0.0.1:0' });
+    const listener = await startHttpServer(
+      createProtocolContext(service, { metrics, registry: metrics.registry, isMetricsOpen }),
+    );
     onTestFinished(() => listener.close(0));
     address = listener.address;
   }

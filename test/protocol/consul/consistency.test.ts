@@ -1,14 +1,14 @@
 /** Tests Consul's consistency modes and leader headers in a cluster of three members. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
+import type { ProtocolServer } from '../../../src/api/protocol-adapter.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
 import type { Service } from '../../../src/server/member-api.js';
-import type { ProtocolServer } from '../../../src/server/protocol-adapter.js';
 import { MemoryMember } from '../../../src/testing/memory-member.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { KvClient, toBase64 } from '../../support/protocols/consul/kv.js';
-import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
+import { createProtocolContext } from '../../support/protocols/fake-member.js';
 import { eventually } from '../../support/protocols/grpc/harness.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
@@ -32,7 +32,7 @@ beforeEach(async () => {
   cluster = await startTestCluster();
   const starts = create.mock.results.map(async ({ value }) => {
     const { name, member } = (await value) as MemoryMember;
-    const context = { ...createFakeMemberContext({}), service: member!, time };
+    const context = createProtocolContext(member!, { time });
     const server = await startConsulServer(context);
     return { name, service: member!, server, kv: new KvClient(server.address) };
   });

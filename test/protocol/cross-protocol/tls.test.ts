@@ -10,6 +10,7 @@ import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import type { TlsOptions } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { PERMISSIONS_ALL } from '../../../src/model/node.js';
@@ -19,7 +20,6 @@ import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import type { TlsMode } from '../../../src/security/tls/acceptor.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { connect } from '../../support/client.js';
 import {
   type CertKeyPair,
@@ -28,6 +28,7 @@ import {
   mintAuthority,
 } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
+import { createProtocolContext } from '../../support/protocols/fake-member.js';
 import { callOn, Harness } from '../../support/protocols/grpc/harness.js';
 import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { redact } from '../../support/redact.js';
@@ -51,6 +52,7 @@ async function startListener(startServer: ProtocolServerFactory, mode: TlsMode) 
   const { service, metrics } = member.member;
   const source = new TestCredentialSource(serverPair, ca.cert);
   const listener = await startServer({
+    api: createProtocolContext(service, { metrics }).api,
     service,
     metrics,
     registry: metrics.registry,

@@ -3,10 +3,10 @@
  * unknown Host header when the source address is the client's only credential.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
 import { connect } from '../../support/client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';

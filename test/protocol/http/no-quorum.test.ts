@@ -1,13 +1,16 @@
 /** Tests the HTTP status with which each HTTP-based protocol adapter reports NO_QUORUM. */
 import { expect, onTestFinished, test } from 'vitest';
+import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asClusterId } from '../../../src/model/id-types.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import type { ProtocolServerFactory } from '../../../src/server/protocol-adapter.js';
-import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
+import {
+  createFakeMemberContext,
+  createProtocolContext,
+} from '../../support/protocols/fake-member.js';
 
 /** Text injected into the error, to distinguish it from other errors with the same status. */
 const MARKER = 'injected-failure';
@@ -21,7 +24,7 @@ async function openWithoutQuorum(open: ProtocolServerFactory): Promise<string> {
   const attach = (): never => {
     throw new RollcallError('NO_QUORUM', MARKER);
   };
-  const adapter = await open({ ...context, service: { ...context.service, attach } });
+  const adapter = await open(createProtocolContext({ ...context.service, attach }));
   onTestFinished(() => adapter.close(0));
   return `http://${adapter.address}`;
 }

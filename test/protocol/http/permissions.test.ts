@@ -94,19 +94,13 @@ test('a client without permission gets 403 even if its request is also invalid',
   expect([await fetchStatus('reader'), await fetchStatus('admin')]).toEqual([403, 400]);
 });
 
-test('an event stream closes with a retryable error when access rules change, and resumes only if still permitted', async () => {
+test('an event stream ends when its client loses access, and cannot be opened again', async () => {
   const events = await http.openEventStream('/services/web', authHeaders('reader'));
   onTestFinished(() => events.close());
   await events.next('snapshot');
-  await setRule({ kind: 'role', name: 'spare', grants: ['read spare'] }, authHeaders('admin'));
-  await http.harness.time.advance(KEEP_ALIVE_MS);
-  expect((await events.next('problem'))!.data).toMatchObject({ retryable: true });
-  const resumedStream = await http.openEventStream('/services/web', {
-    ...authHeaders('reader'),
-    'last-event-id': events.lastId,
-  });
-  resumedStream.close();
   await setRule({ kind: 'role', name: 'reader', grants: ['read spare'] }, authHeaders('admin'));
+  await http.harness.time.advance(KEEP_ALIVE_MS);
+  expect((await events.next('problem'))!.data).toMatchObject({ code: 'DENIED' });
   await expect(http.openEventStream('/services/web', authHeaders('reader'))).rejects.toThrow(
     /DENIED/,
   );

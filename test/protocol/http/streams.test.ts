@@ -167,7 +167,7 @@ test('a member shuts down despite an open stream, and sends that stream a retrya
 test('concurrent long polls are limited, one client cannot take all slots, and a released slot can be reused', () => {
   const waiters = new LongPollLimiter();
   const socket = { setTimeout: () => socket as never };
-  const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`]);
+  const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`], () => {});
   const releaseCallbacks: (() => void)[] = [];
   const fill = () => {
     while (releaseCallbacks.length <= HTTP_WAITING_MAX) releaseCallbacks.push(enter('10.0.0.1'));

@@ -1,10 +1,12 @@
 /** A fake member with just enough behavior for protocol adapters that only display its status. */
 
+import { onTestFinished } from 'vitest';
+import { createApiContext } from '../../../src/api/api-context.js';
+import type { ProtocolContext } from '../../../src/api/protocol-adapter.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
 import type { Service, ServiceStatus } from '../../../src/server/member-api.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import type { ProtocolContext } from '../../../src/server/protocol-adapter.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -14,7 +16,9 @@ const ALLOW_ALL_AUTHORIZER = {
   isVisibleByAcl: () => true,
   allows: () => true,
   isAllowedByAcl: () => true,
-  hasAcl: () => false,
+  getAclId: () => 0,
+  isReadableByAclId: () => true,
+  hasAnyAcl: false,
   hasNoRole: () => false,
   isOperator: () => false,
   whenRulesCurrent: (authorize: () => void) => authorize(),
@@ -32,7 +36,6 @@ export function createFakeMemberContext(
   status: Partial<ServiceStatus>,
   listen = '127.0.0.1:0',
 ): ProtocolContext {
-  const metrics = createMetrics();
   const service: Service = {
     connections: new ConnectionLimiter(),
     memberForwarder: {
@@ -50,6 +53,7 @@ export function createFakeMemberContext(
       hasQuorum: status.hasQuorum === true,
       isQuorumHung: false,
       leader: undefined,
+      isConfirmed: status.confirmationAgeMs !== Number.POSITIVE_INFINITY,
       ageMs: 0,
     }),
     members: () => [],
@@ -77,5 +81,26 @@ export function createFakeMemberContext(
       throw new Error('the fake member cannot attach clients');
     },
   };
-  return { service, metrics, registry: metrics.registry, logger, time: systemTime, listen };
+  return createProtocolContext(service, { listen });
+}
+
+/** Creates the context of a listener that a test opens itself. It is closed when the test ends. */
+export function createProtocolContext(
+  service: Service,
+  overrides: Partial<ProtocolContext> = {},
+): ProtocolContext {
+  const metrics = createMetrics();
+  const { registry } = metrics;
+  const context = {
+    service,
+    metrics,
+    registry,
+    logger,
+    time: systemTime,
+    listen: '127.0.0.1:0',
+    ...overrides,
+  };
+  const api = createApiContext({ ...context, service });
+  onTestFinished(() => api.close());
+  return { api, ...context };
 }

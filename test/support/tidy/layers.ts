@@ -57,7 +57,7 @@ const SERVICE_INTERFACES = [
   'server/member-api.ts',
   'server/read-query-types.ts',
   'server/connection-limiter.ts',
-  'server/protocol-adapter.ts',
+  'api/protocol-adapter.ts',
   'server/metrics/metrics.ts',
 ];
 /** The pure files of `health`, with which a protocol adapter validates and defines checks. */
@@ -166,7 +166,6 @@ export const LAYERS: readonly Layer[] = [
       'state',
       'storage/file-disk.ts',
       'server/member-api.ts',
-      'server/protocol-adapter.ts',
       'server/limits.ts',
       'server/disk',
       'server/metrics',
@@ -239,8 +238,14 @@ export const LAYERS: readonly Layer[] = [
       'rpc/service-definitions.ts',
       'rpc/error-conversion.ts',
       'rpc/message-types.ts',
+      'security',
     ],
     types: SERVICE_INTERFACES,
+    packages: ['node:'],
+  },
+  {
+    folder: 'server/main.ts',
+    imports: [...SERVER_PARTS, 'lib/fs', 'server', 'api'],
     packages: ['node:'],
   },
   {
@@ -442,7 +447,17 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'testing',
-    imports: ['model', 'gen', 'lib/time', 'storage', 'transport', 'server', 'protocols', 'client'],
+    imports: [
+      'model',
+      'gen',
+      'lib/time',
+      'storage',
+      'transport',
+      'server',
+      'api',
+      'protocols',
+      'client',
+    ],
     packages: ['node:'],
   },
   {
@@ -511,7 +526,7 @@ export const LAYERS: readonly Layer[] = [
       'server/disaster-recovery/restore.ts',
       'codec/instance-address.ts',
     ],
-    types: ['server/protocol-adapter.ts'],
+    types: ['api/protocol-adapter.ts'],
     packages: ['commander', 'pino', 'valibot', 'yaml', 'node:'],
   },
 ];

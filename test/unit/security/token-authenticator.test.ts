@@ -30,6 +30,7 @@ function setUpAuthenticator() {
     access: {
       token: (name) => (name === 'web' ? RULE : undefined),
       issuers: new Map(),
+      rulesVersion: {},
       whenRulesCurrent: (check) => check(),
     },
     metrics: { loginFailed: () => failures++ },

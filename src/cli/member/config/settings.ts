@@ -8,6 +8,7 @@
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import * as v from 'valibot';
+import type { ProtocolSettings } from '../../../api/protocol-adapter.js';
 import type { BackupPlan } from '../../../backup/schedule.js';
 import { parseDuration } from '../../../lib/duration.js';
 import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../lib/net/address.js';
@@ -21,7 +22,6 @@ import {
 } from '../../../protocols/listener-definitions.js';
 import { ANY_MEMBER, validateMemberIdentity } from '../../../security/tls/uri-identity.js';
 import type { InitialMember } from '../../../server/data-dir.js';
-import type { ProtocolSettings } from '../../../server/protocol-adapter.js';
 import {
   isHost,
   MEMBER_NAME,

@@ -188,7 +188,7 @@ function mayPrune(context: KvContext, path: string): boolean {
     isAllowed(context, 'read', path) &&
     isAllowed(context, 'write', path) &&
     isAllowedByAcl(context, DELETE, parentPath(path)!) &&
-    !deps.service.access.hasAcl(qualifyPath(resolveNamespaceRoot(principal), path))
+    (deps.service.access.getAclId(qualifyPath(resolveNamespaceRoot(principal), path)) ?? 0) === 0
   );
 }
 

@@ -42,18 +42,24 @@ async function waitForChange(
   { catalogCache, streams }: DiscoveryDeps,
   wait: WaitOptions,
 ): Promise<ServiceState> {
+  const { identities, validate } = c.get('client');
+  const closing = new AbortController();
   const release = streams.longPollLimiter.acquire(
     getHttpChannel(c.env.incoming!),
-    c.get('client').identities,
+    identities,
+    (error) => closing.abort(error),
   );
   try {
-    const { signal } = c.req.raw;
+    const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);
     const serviceState = await catalogCache.waitForChange(
       c.req.param('service')!,
       getPrincipal(c),
       { ...wait, signal },
     );
+    closing.signal.throwIfAborted();
     await c.get('responseScheduler').wait();
+    const tokenError = validate?.();
+    if (tokenError !== undefined) throw tokenError;
     return serviceState;
   } finally {
     release();

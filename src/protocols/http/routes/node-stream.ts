@@ -56,6 +56,9 @@ class ValueStream implements CallSink {
     this.#clusterEpoch = clusterEpoch;
     const principal = getPrincipal(c);
     this.#stream = new EventStream(c, streams);
+    // Only local clients may read values while access rules are not enforced.
+    if (!c.get('client').isLocalClient)
+      this.#stream.mustReconnect = () => context.service.status().accessMode !== 'enforce';
     this.#attachment = attachIsolated(
       context,
       { ...principal, ordered: false, protocol: 'sse' },

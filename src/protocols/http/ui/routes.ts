@@ -8,14 +8,14 @@ import type { HttpClient, HttpEnv } from '../auth.js';
 import { sendJson } from '../response-writer.js';
 import { getPrincipal } from '../routes/request-params.js';
 import type { RouteDeps } from '../routes/route-builders.js';
-import { EventStream, type EventStreamDeps, encodeText } from '../sse-stream.js';
+import { EventStream, encodeText } from '../sse-stream.js';
 import type { ViewDeps } from './data-source.js';
 import { type BuiltView, isViewName, ViewCache, type ViewRequest } from './view-cache.js';
 
 /** Adds the view routes. Returns a function that closes their streams. */
 export function serveViews(app: Hono<HttpEnv>, deps: RouteDeps): () => void {
   const viewCache = new ViewCache(deps);
-  const streams = new ViewStreams(viewCache, deps.streams);
+  const streams = new ViewStreams(viewCache, deps);
   app.get('/ui/views/:name', async (c) => {
     const name = c.req.param('name');
     if (!isViewName(name)) throw new RollcallError('NO_NODE', `unknown view "${name}"`);
@@ -74,17 +74,21 @@ const encodeViewEvent = memoizeWeak(({ tag, text }: BuiltView) =>
  */
 class ViewStreams {
   readonly #viewCache: ViewCache;
-  readonly #deps: EventStreamDeps;
+  readonly #deps: RouteDeps;
   readonly #streams = new Set<EventStream>();
 
-  constructor(viewCache: ViewCache, deps: EventStreamDeps) {
+  constructor(viewCache: ViewCache, deps: RouteDeps) {
     this.#viewCache = viewCache;
     this.#deps = deps;
   }
 
   /** Opens a stream of the view. Rejects if the view cannot be built. */
   open(c: Context<HttpEnv>, viewRequest: ViewRequest): Promise<Response> {
-    const stream = new EventStream(c, this.#deps, HEARTBEAT_MS);
+    const stream = new EventStream(c, this.#deps.streams, HEARTBEAT_MS);
+    // The rules decide which cached view the client shares (see `getCacheIdentities`).
+    const { access } = this.#deps.context.service;
+    const { rulesVersion } = access;
+    stream.mustReconnect = () => access.rulesVersion !== rulesVersion;
     let latestView: BuiltView | undefined;
     let lastSentView: BuiltView | undefined;
     const sendLatest = (): void => {

@@ -2,6 +2,7 @@
  * Tests a client that keeps sending requests and never reads. The member is real, but the call is a
  * fake that never accepts a byte, which a real connection cannot be forced to do.
  */
+
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -12,7 +13,8 @@ import { createContext } from '../../../../src/protocols/grpc/adapter-context.js
 import { SessionStream } from '../../../../src/protocols/grpc/session-stream.js';
 import { unaryHandlers } from '../../../../src/protocols/grpc/unary-calls.js';
 import { codec } from '../../../../src/rpc/service-definitions.js';
-import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -64,7 +66,7 @@ it('a client that never reads is disconnected before its error responses exhaust
   const context = createContext({
     service,
     metrics,
-    logger: NOOP_LOGGER,
+    api: createProtocolContext(service).api,
     deps: createEnvironment(systemTime),
   });
   new SessionStream(context, call as never);
@@ -79,7 +81,7 @@ it('the member builds no response for a unary call that has already ended', asyn
   const context = createContext({
     service,
     metrics,
-    logger: NOOP_LOGGER,
+    api: createProtocolContext(service).api,
     deps: createEnvironment(systemTime),
   });
   let responsesBuilt = 0;

@@ -3,6 +3,7 @@
  * real, but the calls are fakes that accept bytes only on demand, which a real connection cannot be
  * forced to do.
  */
+
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -17,7 +18,8 @@ import {
 } from '../../../../src/protocols/grpc/limits.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
-import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -75,7 +77,7 @@ function createContextWithBacklog(backlog: { total: number }) {
     ...createContext({
       service,
       metrics,
-      logger: NOOP_LOGGER,
+      api: createProtocolContext(service).api,
       deps: createEnvironment(systemTime),
     }),
     waiting: backlog,

@@ -1,9 +1,10 @@
 /** Tests a member's xDS listener: updates, authentication, revocation and failover. */
+
 import { credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { type ProtocolContext, scopeToNamespace } from '../../../../src/api/protocol-adapter.js';
 import type { Client } from '../../../../src/client/index.js';
 import { startXdsServer } from '../../../../src/protocols/xds/server.js';
-import { type ProtocolContext, scopeToNamespace } from '../../../../src/server/protocol-adapter.js';
 import { startTestCluster } from '../../../../src/testing/cluster.js';
 import { connect } from '../../../support/client.js';
 import {
@@ -11,7 +12,8 @@ import {
   issueMemberCertificate,
   mintAuthority,
 } from '../../../support/credentials.js';
-import { Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
 import { TestCredentialSource } from '../../../support/transport/support.js';
 
@@ -41,13 +43,9 @@ describe('with enforced access rules', () => {
       new AdsClient(address, options).request('assignment', [name]);
     const listen = async (overrides: Partial<ProtocolContext>) => {
       const { service, metrics } = harness.member;
-      const context = { service, metrics, registry: metrics.registry, time: harness.time };
-      const server = await startXdsServer({
-        ...context,
-        logger: NOOP_LOGGER,
-        listen: '127.0.0.1:0',
-        ...overrides,
-      });
+      const server = await startXdsServer(
+        createProtocolContext(service, { metrics, time: harness.time, ...overrides }),
+      );
       onTestFinished(() => server.close(0));
       return server.address;
     };
@@ -88,7 +86,7 @@ describe('with enforced access rules', () => {
     await admin.admin.createNamespace('team');
     await using team = connect(harness.address, { token: adminToken, namespace: 'team' });
     await Promise.all([register(admin, 'a'), register(team, 'b')]);
-    const address = await listen({ service: scopeToNamespace(service, 'team') });
+    const address = await listen({ service: scopeToNamespace(service, 'team'), namespace: 'team' });
     const client = new AdsClient(address, inMetadata(adminToken)).request('assignment', ['web']);
     expect((await client.nextAssignment()).ids).toEqual(['b']);
     expect(await metrics.registry.metrics()).toContain('xds_updates_total{result="sent"} 1');

@@ -8,7 +8,7 @@ import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../src/protocols/http/limits.js';
 import { createApi } from '../../../../src/protocols/http/rest-api.js';
 import { ViewCache, type ViewRequest } from '../../../../src/protocols/http/ui/view-cache.js';
-import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
 
@@ -20,7 +20,7 @@ afterAll(() => member.stop());
 
 test('a request for a UI view that is still being computed reuses the pending computation, however long it takes', async () => {
   const { service } = member.harness.member;
-  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
+  const { deps: parts, close } = createApi(createProtocolContext(service));
   let clockOffsetMs = 0;
   const deps = {
     ...createEnvironment(systemTime),
@@ -43,7 +43,7 @@ test('a request for a UI view that is still being computed reuses the pending co
 // time that it took, so no fixed wait would be long enough.
 test("a subscriber receives a new version of a view even if another client's request computed it first", async () => {
   const { service } = member.harness.member;
-  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
+  const { deps: parts, close } = createApi(createProtocolContext(service));
   let nowMs = 0;
   const timers = new Set<() => void>();
   const after = (_ms: number, run: () => void) => {
@@ -78,7 +78,7 @@ test.for<[name: string, buildsMs: number[], pausesMs: number[]]>([
   ['repeated slow builds delay', [90, 90, 3], [500, 3_000, 500]],
 ])('%s the next refresh of a view', async ([, buildsMs, pausesMs]) => {
   const { service } = member.harness.member;
-  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
+  const { deps: parts, close } = createApi(createProtocolContext(service));
   let nowMs = 0;
   const timers = new Map<() => void, number>();
   const after = (ms: number, run: () => void) => {
@@ -111,7 +111,7 @@ test.for<[name: string, buildsMs: number[], pausesMs: number[]]>([
 
 test('a client that requests hundreds of different views gets OVERLOADED, while other clients are still served', async () => {
   const { service } = member.harness.member;
-  const { deps, close } = createApi({ ...createFakeMemberContext({}), service });
+  const { deps, close } = createApi(createProtocolContext(service));
   const viewCache = new ViewCache(deps);
   const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
   const getView = (find: string, quotaKey: string) =>

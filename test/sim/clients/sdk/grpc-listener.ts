@@ -2,6 +2,7 @@
  * The simulated gRPC listener for one boot of a member. It runs the production handlers over
  * in-memory connections, in virtual time.
  */
+import { createApiContext } from '../../../../src/api/api-context.js';
 import {
   createContext,
   createFence,
@@ -38,7 +39,12 @@ export class SimGrpcListener extends MemberListener<MemberEnd> {
     this.#context = createContext({
       service,
       metrics: METRICS,
-      logger: THROWING_LOGGER,
+      api: createApiContext({
+        service,
+        metrics: METRICS,
+        logger: THROWING_LOGGER,
+        time: this.environment,
+      }),
       deps: this.environment,
     });
     for (const { definition, handlers } of createServiceBindings(this.#context))

@@ -55,6 +55,8 @@ export class ServerCall extends EventEmitter {
 
   /** Does nothing, because simulated clients never present a token. */
   addIdentity(): void {}
+
+  setWriteGuard(): void {}
   pause(): void {}
   resume(): void {}
 

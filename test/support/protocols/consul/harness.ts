@@ -1,9 +1,9 @@
 /** Test harness with one member and its Consul-compatible API, queried as Consul clients do. */
 
+import type { ProtocolSettings } from '../../../../src/api/protocol-adapter.js';
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
-import type { ProtocolSettings } from '../../../../src/server/protocol-adapter.js';
 import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 

@@ -3,6 +3,7 @@ import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
+import type { ProtocolServerFactory } from '../../../../src/api/protocol-adapter.js';
 import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
 import { startProbes } from '../../../../src/health/member/start-probes.js';
 import type { Time } from '../../../../src/lib/environment.js';
@@ -11,7 +12,6 @@ import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
-import type { ProtocolServerFactory } from '../../../../src/server/protocol-adapter.js';
 import { FastForwardClock } from '../../fast-forward-clock.js';
 import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
 

@@ -4,12 +4,17 @@
  */
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
+import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../../src/model/id-types.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
 import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
 import type { Delivery, Sink } from '../../../../src/server/member-api.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';
-import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
+import {
+  createFakeMemberContext,
+  createProtocolContext,
+} from '../../../support/protocols/fake-member.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,
@@ -23,7 +28,10 @@ beforeEach(useVirtualTimers);
  * test delivers the catalog's watch events manually.
  */
 function setUpStartingMember() {
-  const context = createFakeMemberContext({ confirmationAgeMs: Number.POSITIVE_INFINITY });
+  const context = createFakeMemberContext({
+    confirmationAgeMs: Number.POSITIVE_INFINITY,
+    clusterEpoch: initialEpoch(asClusterId('c1')),
+  });
   const sinks: Sink[] = [];
   const attachment = { submit() {}, acknowledge() {}, identify() {}, read() {}, close() {} };
   const attach = (_: unknown, sink: Sink) => {
@@ -31,7 +39,7 @@ function setUpStartingMember() {
     return attachment as never;
   };
   const service = { ...context.service, attach };
-  const backend = new MemberDnsBackend({ ...context, service, time: virtualTime });
+  const backend = new MemberDnsBackend(createProtocolContext(service, { time: virtualTime }));
   const handler = new DnsHandler({ ...context, backend, deps: virtualTime });
   const queryRcode = async (name: string) => {
     const client = handler.clientLimiter.admit('127.0.0.1', 0);

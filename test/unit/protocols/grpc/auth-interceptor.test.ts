@@ -14,17 +14,13 @@ import { NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 const DAY_MS = 86_400_000;
 const SECRET = 's'.repeat(43);
 
-test('a stream with a one-year token is closed after exactly one year, despite the maximum timer delay', () => {
+test('a stream with a one-year token is closed after exactly one year', () => {
   let nowMs = 0;
-  let pendingTimer: { readonly ms: number; readonly fire: () => void } | undefined;
-  const after = (ms: number, fire: () => void) => {
-    pendingTimer = { ms, fire };
-    return () => {};
-  };
+  let check = (): void => {};
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const token = () => ({ kind: 'token', roles: [], hash, expiresAt: 365 * DAY_MS });
-  const deps = { after, wallMs: () => nowMs, nowMs: () => nowMs };
-  const access = { token, issuers: new Map(), hasNoRole: () => false };
+  const deps = { wallMs: () => nowMs, nowMs: () => nowMs };
+  const access = { token, issuers: new Map(), hasNoRole: () => false, rulesVersion: {} };
   const authOptions = { access, deps, logger: NOOP_LOGGER, metrics: { loginFailed: () => {} } };
   const tokenAuthenticator = new TokenAuthenticator(
     authOptions as unknown as TokenAuthenticatorOptions,
@@ -33,7 +29,12 @@ test('a stream with a one-year token is closed after exactly one year, despite t
     service: { access },
     deps,
     tokenAuthenticator,
-    ticker: { add: () => () => {} },
+    ticker: {
+      add: (_: number, task: () => void) => {
+        check = task;
+        return () => {};
+      },
+    },
   };
   const streamErrors: unknown[] = [];
   const call = Object.assign(new EventEmitter(), {
@@ -42,16 +43,12 @@ test('a stream with a one-year token is closed after exactly one year, despite t
     getPeer: () => '10.0.0.7:1',
     authenticatedIdentities: [],
     addIdentity: () => {},
+    setWriteGuard: () => {},
     markAuthorized: () => true,
   });
   call.on('error', ({ code }) => streamErrors.push([nowMs / DAY_MS, code]));
   withAuthentication(() => undefined, grpcContext as unknown as GrpcContext)(call as never);
-  for (let timerCount = 0; pendingTimer !== undefined && timerCount < 100; timerCount++) {
-    const { ms, fire } = pendingTimer;
-    pendingTimer = undefined;
-    nowMs += ms;
-    fire();
-  }
+  for (nowMs of [0, 30 * DAY_MS, 365 * DAY_MS - 1, 365 * DAY_MS]) check();
   expect(streamErrors).toEqual([[365, status.UNAUTHENTICATED]]);
 });
 
@@ -75,6 +72,7 @@ test('the token of a stream is revalidated only when an access rule has changed'
     getPeer: () => '10.0.0.7:1',
     authenticatedIdentities: [],
     addIdentity: () => {},
+    setWriteGuard: () => {},
     markAuthorized: () => true,
   });
   const grpcContext = { service: { access }, deps, tokenAuthenticator, ticker: { add } };

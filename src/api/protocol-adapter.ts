@@ -4,13 +4,16 @@
  */
 
 import type { Cancel, Logger, Time } from '../lib/environment.js';
-import type { MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
-import type { LogLine } from '../model/log-buffer.js';
 import { HIDDEN_COUNTS, qualifyPath, toNamespaceRoot } from '../model/namespace.js';
 import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
-import type { AccessChecker, ManagedInstanceObserver, Service } from './member-api.js';
-import type { LargestNodes } from './metrics/largest-nodes.js';
-import type { Metrics } from './metrics/metrics.js';
+import type {
+  AccessChecker,
+  ManagedInstanceObserver,
+  MemberDiagnosticsProvider,
+  Service,
+} from '../server/member-api.js';
+import type { Metrics } from '../server/metrics/metrics.js';
+import type { ApiContext } from './api-context.js';
 
 export type ProtocolMetrics = Pick<
   Metrics,
@@ -34,7 +37,11 @@ export interface ProtocolTlsConfig {
 }
 
 export interface ProtocolContext {
+  /** The member. Its requests go to `namespace`, if that is set. */
   readonly service: Service;
+  readonly api: ApiContext;
+  /** The namespace of all clients of this listener, for a protocol that cannot name one. */
+  readonly namespace?: string | undefined;
   readonly metrics: ProtocolMetrics;
   /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
   readonly registry: { readonly contentType: string; metrics(): Promise<string> };
@@ -44,8 +51,6 @@ export interface ProtocolContext {
    * use Node's timers.
    */
   readonly time: Time;
-  /** Hash of the owner token in the data directory. Omitted if there is no owner token. */
-  readonly ownerHash?: string | undefined;
   /** If true, any client may read the metrics, regardless of the access rules. */
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
@@ -68,28 +73,6 @@ export interface ProtocolContext {
   readonly enabledProtocols?: readonly string[] | undefined;
   /** Listen address as HOST:PORT. Port 0 picks a free port. */
   readonly listen: string;
-}
-
-export interface MemberLoad {
-  /** Total number of completed requests. */
-  readonly requests: number;
-  /** The longest request latency in the last one to two minutes. */
-  readonly longestMs: number;
-  /** Total CPU time used by the process. */
-  readonly cpuMs: number;
-}
-
-/** Diagnostic information that a member collects on an operator's request. */
-export interface MemberDiagnosticsProvider {
-  /** Current load counters. Cheap to read. */
-  readonly load: MemberLoad;
-  diagnose(): Promise<MemberDiagnostics>;
-  /** Returns the logged warnings and errors since `from`, in milliseconds since the Unix epoch. */
-  warnings(from: number): readonly LogLine[];
-  /** Returns the slow requests since `from`, slowest first. */
-  slowRequests(from: number): readonly SlowRequest[];
-  /** Returns the top `count` nodes by size and by child count, without filtering by permissions. */
-  largestNodes(count: number): Promise<LargestNodes>;
 }
 
 export interface ProtocolServer {
@@ -147,7 +130,12 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
       access.isVisibleByAcl(identities, qualifyPath(root, path)),
     isAllowedByAcl: (identities, permission, path) =>
       access.isAllowedByAcl(identities, permission, qualifyPath(root, path)),
-    hasAcl: (path) => access.hasAcl(qualifyPath(root, path)),
+    getAclId: (path) => access.getAclId(qualifyPath(root, path)),
+    isReadableByAclId: (identities, aclId, path) =>
+      access.isReadableByAclId(identities, aclId, qualifyPath(root, path)),
+    get hasAnyAcl() {
+      return access.hasAnyAcl;
+    },
     checkNamespaceAccess: (identities) => access.checkNamespaceAccess(identities, root),
     token: (name) => access.token(name),
     formatActor: (claimedActor, identities) => access.formatActor(claimedActor, identities),

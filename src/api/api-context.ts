@@ -1,0 +1,56 @@
+/**
+ * The state that all protocol adapters of a member share. It is created once for each boot, so that
+ * every protocol reads the same catalog and accepts the same tokens. Adapters neither construct nor
+ * close its parts.
+ */
+import type { Logger, Time } from '../lib/environment.js';
+import {
+  TokenAuthenticator,
+  type TokenAuthenticatorOptions,
+} from '../security/auth/token-authenticator.js';
+import type { Service } from '../server/member-api.js';
+import { CatalogCache } from './cache/catalog-cache.js';
+import { createFaultHandler, type FaultHandler } from './fault-isolation.js';
+import { SharedTicker } from './shared-ticker.js';
+import { TtlRegistrations } from './ttl-registration.js';
+
+export interface ApiContext {
+  readonly onFault: FaultHandler;
+  readonly ticker: SharedTicker;
+  /** Serves all namespaces: each principal names its own. */
+  readonly catalogCache: CatalogCache;
+  /** Serves all namespaces: each principal names its own. */
+  readonly ttlRegistrations: TtlRegistrations;
+  readonly tokenAuthenticator: TokenAuthenticator;
+  /** Fails the readers that still wait. Call it once the listeners have closed. */
+  close(): void;
+}
+
+export interface ApiContextOptions
+  extends Pick<TokenAuthenticatorOptions, 'metrics' | 'ownerHash'> {
+  readonly service: Service;
+  readonly logger: Logger;
+  readonly time: Time;
+}
+
+export function createApiContext(options: ApiContextOptions): ApiContext {
+  const { service, logger, metrics, ownerHash, time: deps } = options;
+  const onFault = createFaultHandler(logger);
+  const ticker = new SharedTicker(deps);
+  const catalogCache = new CatalogCache({ service, onFault, deps, ticker });
+  return {
+    onFault,
+    ticker,
+    catalogCache,
+    ttlRegistrations: new TtlRegistrations({ service, onFault, deps }),
+    tokenAuthenticator: new TokenAuthenticator({
+      member: service.status().self.name,
+      access: service.access,
+      ownerHash,
+      logger,
+      metrics,
+      deps,
+    }),
+    close: () => catalogCache.close(),
+  };
+}
