@@ -15,7 +15,7 @@ import type { EventRow, EventsView } from '../../../model/ui-views.js';
 import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { parseCount, type Query, toServiceRoute } from './query-params.js';
+import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';
 
 export interface RecentEvents {
   /** Newest first. */
@@ -165,7 +165,7 @@ export async function buildEventsView(
   const { kind = '', find = '' } = query;
   const beforeTime = parseCount(query.before) || Number.POSITIVE_INFINITY;
   const recentEvents = await getEventsSince(source, 0);
-  const isKind = KIND_FILTERS[kind] ?? (() => true);
+  const isKind = parseChoice(KIND_FILTERS, kind) ?? (() => true);
   const text = find.toLowerCase();
   const rows = recentEvents.events
     .filter((event) => getLastOccurrence(event) < beforeTime && isKind(event))

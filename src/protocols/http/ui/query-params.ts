@@ -9,6 +9,16 @@ export function parseCount(text = '0'): number {
   throw invalidArgument(`"${text}" is not a whole number`);
 }
 
+/** Returns the choice that a parameter names, or undefined if the parameter is absent or empty. */
+export function parseChoice<Choice>(
+  choices: Readonly<Record<string, Choice>>,
+  name = '',
+): Choice | undefined {
+  if (name === '') return undefined;
+  if (Object.hasOwn(choices, name)) return choices[name];
+  throw invalidArgument(`"${name}" is not one of ${Object.keys(choices).join(', ')}`);
+}
+
 export function toServiceRoute(service: string): string {
   return `services/${encodeURIComponent(service)}`;
 }

@@ -17,7 +17,7 @@ import type { QueryResult } from '../../../server/read-query-types.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
-import { parseCount, type Query, toServiceRoute } from './query-params.js';
+import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';
 import { withSplitSummaries } from './split-view.js';
 
 /** Returns a row for every service, sorted by name. */
@@ -121,7 +121,7 @@ export async function buildServicesView(
     .filter(({ name }) => name.toLowerCase().includes(searchText))
     .filter(({ health }) => !onlyUnhealthy || health !== 'healthy')
     .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
-  const comparator = COMPARATORS[query.order as keyof typeof COMPARATORS] ?? COMPARATORS.problems;
+  const comparator = parseChoice(COMPARATORS, query.order) ?? COMPARATORS.problems;
   const pageOffset = parseCount(query.from);
   const rows = await withSplitSummaries(
     source,

@@ -44,8 +44,10 @@ const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
 
 export type ViewName = keyof typeof VIEW_BUILDERS;
 
+export const VIEW_NAMES = Object.keys(VIEW_BUILDERS) as readonly ViewName[];
+
 export function isViewName(name: string): name is ViewName {
-  return Object.hasOwn(VIEW_BUILDERS, name);
+  return VIEW_NAMES.includes(name as ViewName);
 }
 
 export interface ViewRequest {
