@@ -22,7 +22,7 @@ export interface ApiContext {
   /** Serves all namespaces: each principal names its own. */
   readonly ttlRegistrations: TtlRegistrations;
   readonly tokenAuthenticator: TokenAuthenticator;
-  /** Fails the readers that still wait. Call it once the listeners have closed. */
+  /** Closes the catalog cache and fails its pending reads. Call it after closing the listeners. */
   close(): void;
 }
 

@@ -171,7 +171,7 @@ export class ManagedInstances {
       const first = await preview();
       // A denial is left to the write, so that it is logged and counted.
       if (first.type === 'refused' && first.code !== 'DENIED') throw toRejectionError(first);
-      // The TTLs restart first, so that they do not run out while the barrier waits for a disk.
+      // Renew the TTLs before the barrier read, so that they do not expire while a disk is slow.
       if (first.type === 'unchanged' && (await restartTtls(client, body, first.checks))) {
         // The leader refuses the heartbeat of a check that has an uncommitted change.
         if (body.kind === 'reportCheck' || (await preview('barrier')).type === 'unchanged') return;

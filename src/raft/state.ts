@@ -343,7 +343,7 @@ export const RAFT_LIMITS_DEFAULT: RaftLimits = {
 export interface ConfirmedRead {
   readonly id: number;
   readonly index: Index;
-  /** The leader's last index when it confirmed the read. */
+  /** The leader's last log index when it confirmed the read. A barrier read waits for it. */
   readonly lastIndex: Index;
 }
 

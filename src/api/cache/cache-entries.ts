@@ -29,13 +29,13 @@ interface ChangeRange {
   readonly changes: readonly InstanceChange[];
 }
 
-/** The state of a service with all its instances, whoever may read them. */
+/** The unfiltered state of a service, before ACLs are applied for a client. */
 export interface CachedServiceState extends ServiceState {
-  /** For each ACL ID other than 0 in the retained changes, the revision of its last change. */
+  /** Maps each non-default ACL ID to the latest retained change of an instance with that ACL. */
   readonly aclRevisions: ReadonlyMap<number, number>;
 }
 
-/** The ACL ID that an instance had at its last event, unless that was 0. */
+/** The ACL ID from an instance's latest watch event. The default ACL is not recorded. */
 export const EVENT_ACL_IDS = new WeakMap<Instance, number>();
 
 export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {

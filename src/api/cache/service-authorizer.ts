@@ -15,11 +15,11 @@ import { type CachedServiceState, EVENT_ACL_IDS } from './cache-entries.js';
 
 type Instances = readonly Instance[];
 
-/** What all readers of one instance list share, under one version of the ACLs. */
+/** Cached ACL lookups for one instance list and ACL version, shared by all clients. */
 interface AclIndex {
   /** The ACL IDs of the instances that have an ACL. */
   aclIds?: ReadonlyMap<Instance, number>;
-  /** The remaining instances, by the IDs of the hidden ones. */
+  /** Filtered instance lists, keyed by the IDs of the instances that they omit. */
   readonly visibleByHiddenIds: Map<string, Instances>;
 }
 
@@ -81,7 +81,7 @@ export class ServiceAuthorizer {
     return { ...state, instances, since };
   }
 
-  /** Returns the same array for the same result, because encoded responses are cached by it. */
+  /** Removes hidden instances. The result is memoized, because it is the response cache's key. */
   #filterInstances(state: CachedServiceState): Instances {
     const { instances } = state;
     const index = getAclIndex(this.#access.aclVersion)(instances);
@@ -102,7 +102,7 @@ export class ServiceAuthorizer {
     if (!this.#access.hasAnyAcl && aclRevisions.size === 0) return aclIds;
     for (const instance of instances) {
       const path = qualifyPath(this.#root, instancePath(instance.service, instance.id));
-      // The tree can be ahead of the view, and have deleted the node together with its ACL.
+      // If the node was deleted and the view has not applied that yet, use its last known ACL.
       const aclId = this.#access.getAclId(path) ?? EVENT_ACL_IDS.get(instance) ?? 0;
       if (aclId !== 0) aclIds.set(instance, aclId);
     }

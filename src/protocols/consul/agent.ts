@@ -47,7 +47,7 @@ export interface AgentSettings {
   readonly trustedProxies: readonly IpRange[];
 }
 
-/** An agent's registry has no uncommitted writes, and therefore no barrier. */
+/** `waitForBarrier` is optional, because an agent's local registry does not use the Raft log. */
 type Instances = Omit<ManagedInstances, 'waitForBarrier'> &
   Partial<Pick<ManagedInstances, 'waitForBarrier'>>;
 
@@ -268,7 +268,7 @@ export class Agent {
     };
   }
 
-  /** Waits for earlier writes, so that a removal finds what they may still register. */
+  /** Waits for uncommitted writes, so that a deregistration sees a pending registration. */
   async waitForBarrier(): Promise<void> {
     await this.#instances.waitForBarrier?.(this.#caller);
   }

@@ -101,7 +101,7 @@ const CONNECTION_LIMIT_MESSAGE =
   'this member is near its connection limit and this client has the most connections: use fewer, or try another member';
 
 /**
- * Ends a stream once its token is no longer valid, and lets it send nothing after that. The client
+ * Closes a stream once its token is no longer valid, and discards its further messages. The client
  * then reconnects with a newer token, if it has one.
  */
 function guardStream(

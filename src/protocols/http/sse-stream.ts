@@ -94,7 +94,7 @@ export class EventStream {
   #pendingIdLine = '';
   /** Called when the send buffer has drained, and when the stream closes. */
   onDrained: () => void = () => {};
-  /** Called at each heartbeat. True ends the stream, so that the client is authorized again. */
+  /** Checked at each heartbeat. If it returns true, the stream ends with a retryable error. */
   mustReconnect: () => boolean = () => false;
 
   /**

@@ -65,7 +65,7 @@ export type AuthenticationResult =
   | RollcallError
   | Promise<TokenIdentity | RollcallError>;
 
-/** Returns UNAUTHENTICATED, from then on, once a token is no longer valid. It is cheap to call. */
+/** Returns UNAUTHENTICATED if a token is no longer valid. The error is final. */
 export type TokenValidator = () => RollcallError | undefined;
 
 const NO_HASH = Buffer.alloc(32);
@@ -134,7 +134,7 @@ export class TokenAuthenticator {
   }
 
   /**
-   * Returns the validator of a header that `identify` has accepted as `bearer`. Call it before each
+   * Creates a function that revalidates a token that `identify` has accepted. Call it before each
    * response that follows a wait, because the token may since have expired, been rotated or revoked.
    */
   createValidator(header: string, bearer: TokenIdentity, client: RemoteClient): TokenValidator {

@@ -9,7 +9,7 @@ export function parseCount(text = '0'): number {
   throw invalidArgument(`"${text}" is not a whole number`);
 }
 
-/** Returns the choice that a parameter names, or undefined if the parameter is absent or empty. */
+/** Looks up an enum parameter. Returns undefined if it is empty, and throws if it is unknown. */
 export function parseChoice<Choice>(
   choices: Readonly<Record<string, Choice>>,
   name = '',
