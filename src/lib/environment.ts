@@ -114,7 +114,8 @@ export const LOG_EVENTS = {
   'listener.insecure': 'Ports are exposed to a network without authentication or encryption.',
   'log.truncated': 'A torn, unacknowledged write at the end of the log was truncated at startup.',
   'member.failed': 'The member hit a fatal error and is stopping.',
-  'member.fenced': "This member's state differs from the majority's. It refetches the state.",
+  'member.fenced':
+    "This member's state differs from the majority's, or its data directory is an old copy. It refetches the state.",
   'member.forced_exit': 'The member received a second stop signal and exited immediately.',
   'member.forked': 'The leader contradicts committed entries. The member stops and keeps its data.',
   'member.restarted': 'The member is restarting in the same process after it was fenced.',
