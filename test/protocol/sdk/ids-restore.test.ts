@@ -38,7 +38,6 @@ async function start(dataDir: string, time: FastForwardClock) {
   while (!member.service.status().hasQuorum) await time.advance(100);
   const client = connect(member.protocolServers[0]!.address);
   const stop = async () => {
-    await client.close();
     // A single leader waits one second for a leadership transfer when it closes. Skip that wait in
     // virtual time.
     const closed = member.close();
@@ -46,6 +45,8 @@ async function start(dataDir: string, time: FastForwardClock) {
     await closed;
   };
   onTestFinished(stop);
+  // The client outlives the member, because closing it would close its generators.
+  onTestFinished(() => client.close());
   return { member, client, stop };
 }
 
