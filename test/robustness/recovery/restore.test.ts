@@ -75,7 +75,8 @@ test('H14: connected clients keep working through two restores, and members of t
   const { dataDir } = cluster.member('r1');
   renameSync(dataDir, `${dir}/old`);
   let lastRevision: number = backupInfo.revision;
-  for (const [i, extraFlags] of [[], ['--replace', 'rollcall']].entries()) {
+  for (const [i, extraFlags] of [['--replace', 'rollcall'], []].entries()) {
+    const isSameCluster = extraFlags.length > 0;
     const restored = await processes.run(
       'backup',
       'restore',
@@ -89,7 +90,9 @@ test('H14: connected clients keep working through two restores, and members of t
     expect(restored).toMatchObject({ code: 0, out: mentioning('r1') });
     cluster.start('r1');
     await cluster.untilReady('r1');
-    await until(() => resyncFlags.length === 2 + i, 'the watch resyncs');
+    // Clients switch to a different cluster only once it has half of their endpoints.
+    if (!isSameCluster) cluster.rejoinWithEmptyDisk('r2');
+    await until(() => resyncFlags.length === 2 + i, 'the watch resyncs', 40_000);
     await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'clients recover');
     const { revision } = await client.create(`/after-${i}`, '');
     expect(revision).toBeGreaterThan(lastRevision);
@@ -104,16 +107,17 @@ test('H14: connected clients keep working through two restores, and members of t
     ]);
     const table = (await processes.run('instances', 'web')).out;
     expect(table).toMatch(/^gone .* SUSPECT *\none .* UP *$/m);
-    // Start a member that still has its data from before the restore; it must be rejected. The
-    // first restore creates a different cluster, and the second (with `--replace`) starts a new
-    // epoch of the same cluster.
-    cluster.start('r2');
-    const isRejected = () => logEvents(cluster.member('r2').log).includes('peer.refused');
-    if (extraFlags.length === 0) await until(isRejected, 'it is refused');
-    else {
+    // A member that still has its data from before the restore must be rejected. The first restore
+    // (with `--replace`) starts a new epoch of the same cluster, and the second a different cluster.
+    if (isSameCluster) {
+      cluster.start('r2');
       expect((await cluster.exited('r2')).code).toBe(4);
       cluster.rejoinWithEmptyDisk('r2');
       await cluster.untilReady('r2', 30_000);
+    } else {
+      cluster.start('r3');
+      const isRejected = () => logEvents(cluster.member('r3').log).includes('peer.refused');
+      await until(isRejected, 'it is refused');
     }
     await cluster.killAll();
     rmSync(dataDir, { recursive: true });

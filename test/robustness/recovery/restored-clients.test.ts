@@ -156,7 +156,7 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
 
   const incarnations = [stayingRegistration.instance!.incarnation];
   const { dataDir } = cluster.member('r1');
-  for (const extraArgs of [[], ['--replace', 'rollcall']]) {
+  for (const extraArgs of [['--replace', 'rollcall'], []]) {
     await cluster.killAll();
     rmSync(dataDir, { recursive: true });
     const restored = await processes.run(
@@ -172,6 +172,8 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
     expect(restored).toMatchObject({ code: 0 });
     cluster.start('r1');
     await cluster.untilReady('r1');
+    // Clients switch to a different cluster only once it has half of their endpoints.
+    if (extraArgs.length === 0) cluster.rejoinWithEmptyDisk('r2');
     await waitForProgress('after the restore');
     await until(
       () => stayingRegistration.state === 'REGISTERED',
