@@ -212,7 +212,9 @@ class Simulation {
     for (const { parts } of getCores()) parts.digestMarkers.requestSoon();
     const lastIndex = Math.max(...getCores().map(({ raft }) => raft.lastIndex));
     const hasCommitted = () => getCores().some(({ raft }) => raft.commitIndex > lastIndex);
-    const dueMs = this.#world.nowMs() + LEADER_WITHIN_MS + COMMIT_WITHIN_SYNCS * syncMs;
+    // With the smallest replication window, a follower needs one sync for each entry that it lacks.
+    const backlog = lastIndex - Math.min(...getCores().map(({ raft }) => raft.lastIndex));
+    const dueMs = this.#world.nowMs() + LEADER_WITHIN_MS + (COMMIT_WITHIN_SYNCS + backlog) * syncMs;
     while (!hasCommitted() && this.#world.nowMs() < dueMs) await this.#advance(20);
     if (!hasCommitted()) cluster.problem(`P4: nothing is committed while syncs take ${syncMs} ms`);
     cluster.heal();
