@@ -404,10 +404,17 @@ export class SuspectMonitor {
     const { sessions } = this.#deps;
     const heldTimers: [string, SuspectTimer][] = [];
     let servedOnceExpired: ReadonlySet<string> | undefined;
+    let isTimingOut: boolean | undefined;
     for (const [path, timer] of timers) {
       if (timer.hold === undefined) continue;
       const { reason, since, timeoutMs } = timer.hold;
       let shouldRelease = reason !== 'recovery' && selected.has(path);
+      // While other instances are still timing out, the selection can be withdrawn: the end of an
+      // older suspect may lift the service above its protection threshold.
+      if (shouldRelease && reason === 'cut') {
+        isTimingOut ??= this.#hasSilentInstance(service);
+        shouldRelease = !isTimingOut;
+      }
       if (!shouldRelease && sessions.clock.getDeadline(since, timeoutMs) <= sessions.now) {
         // The other sessions may have timed out too, with only their expiry still to be committed.
         if (reason === 'cut')
@@ -466,6 +473,12 @@ export class SuspectMonitor {
       const waitMs = isManaged ? 0 : PROBE_REPORT_MS;
       if (servedAt !== undefined && servedAt + waitMs <= sessions.now) timer.hold = undefined;
     }
+  }
+
+  #hasSilentInstance({ path }: ServiceSnapshot): boolean {
+    for (const instance of this.#instances(path))
+      if (instance.suspect !== true && this.#isSilent(instance)) return true;
+    return false;
   }
 
   readonly #isSilent = ({ owner, path }: ServiceMember): boolean =>

@@ -368,6 +368,20 @@ describe('the protection threshold', () => {
     },
   );
 
+  it('a partitioned service does not shrink when an older suspect ends between its timeouts (M4)', () => {
+    for (let suspectTimeoutMs = 2_000; suspectTimeoutMs <= 4_000; suspectTimeoutMs += 100) {
+      const fleet = new Fleet();
+      fleet.configure({ minimumHealthy: 60, fields: { suspectTimeoutMs: `${suspectTimeoutMs}` } });
+      const [a, b, c, z] = fleet.start('web', 'abcz');
+      fleet.stopHeartbeats([z!]);
+      fleet.lists.clear();
+      fleet.stopHeartbeats([a!], 300);
+      fleet.stopHeartbeats([b!, c!]);
+      const lists = [...fleet.lists].map((list) => list.replace(/[z?]/g, ''));
+      expect(new Set(lists), `${suspectTimeoutMs} ms`).toEqual(new Set(['abc']));
+    }
+  });
+
   it('a newly set minimumHealthy threshold also applies to instances that timed out earlier', () => {
     const fleet = new Fleet();
     fleet.stopHeartbeats(fleet.start('web', 'abc').slice(0, 2));
