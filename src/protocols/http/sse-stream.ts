@@ -54,6 +54,12 @@ function frameChunk(text: string): string {
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
 }
 
+const LINE_FEED = 0x0a;
+
+function endsEvent(text: string | EncodedText): boolean {
+  return typeof text === 'string' ? text.endsWith('\n') : text.plain.at(-1) === LINE_FEED;
+}
+
 export interface EventStreamDeps {
   readonly deps: Clock;
   readonly ticker: SharedTicker;
@@ -92,6 +98,8 @@ export class EventStream {
   #isOver = false;
   #unsentBytes = 0;
   #pendingIdLine = '';
+  /** Whether only a part of an event has been written. Nothing else may be written until its end. */
+  #isInsideEvent = false;
   /** Called when the send buffer has drained, and when the stream closes. */
   onDrained: () => void = () => {};
   /** Checked at each heartbeat. If it returns true, the stream ends with a retryable error. */
@@ -171,6 +179,7 @@ export class EventStream {
     // Discard the event ID that was waiting for the next heartbeat, because the event being written
     // carries its own ID.
     this.#pendingIdLine = '';
+    this.#isInsideEvent = !endsEvent(text);
     if (this.#sink.write(this.#frame(text))) return;
     if (!this.#isFull) {
       this.#fullSinceMs = this.#deps.deps.nowMs();
@@ -216,7 +225,8 @@ export class EventStream {
 
   /**
    * Fails the stream: with a problem document before the first event, and with an equivalent
-   * `problem` event after it.
+   * `problem` event after it. Inside an event it only ends the stream, so that the client discards
+   * the incomplete event.
    */
   fail(error: RollcallError): void {
     if (this.isOver) return;
@@ -224,7 +234,8 @@ export class EventStream {
       this.#rejectStarted(error);
       return this.#close();
     }
-    this.#write(`event: problem\ndata: ${JSON.stringify(toProblemDocument(error))}\n\n`);
+    if (!this.#isInsideEvent)
+      this.#write(`event: problem\ndata: ${JSON.stringify(toProblemDocument(error))}\n\n`);
     this.#endResponse();
   }
 
@@ -271,7 +282,10 @@ export class EventStream {
       return this.fail(
         new RollcallError('UNAVAILABLE', 'the access rules have changed: reconnect'),
       );
-    if (!this.#isFull) return this.write(`${this.#pendingIdLine}: alive\n\n`);
+    if (!this.#isFull) {
+      if (!this.#isInsideEvent) this.write(`${this.#pendingIdLine}: alive\n\n`);
+      return;
+    }
     // Detect a stalled client here instead of relying on the socket timeout, which never fires on
     // an HTTP/2 connection whose other streams are still active.
     const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
