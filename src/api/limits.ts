@@ -11,6 +11,11 @@ export const POLLERS_PER_SERVICE_MAX = 1_000;
  */
 export const CATALOG_CACHE_CHANGES_MAX = 256;
 /**
+ * Maximum number of instances in the outdated lists that all slow subscribers together hold (about
+ * 200 bytes each).
+ */
+export const RETAINED_INSTANCES_MAX = 1_000_000;
+/**
  * Maximum number of instances loaded into the catalog cache without yielding (a few milliseconds).
  */
 export const CATALOG_CACHE_READ_BATCH_MAX = 500;

@@ -157,7 +157,6 @@ export function scopeToNamespace(service: Service, namespace: string): Service {
     memberForwarder: service.memberForwarder,
     access: scopedAccess,
     readers: service.readers,
-    isUnrouted: (request, { identities }) => service.isUnrouted(request, { identities, namespace }),
     attach: (options, sink) => service.attach({ ...options, namespace }, sink),
     get clusterVersion() {
       return service.clusterVersion;

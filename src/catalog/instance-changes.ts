@@ -3,8 +3,9 @@
  * join, a change, a leave, or none. All subscription code uses this one function, so that the
  * events are consistent.
  */
+import { decodeInstance } from '../codec/instance.js';
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
-import type { Cause, EventType } from '../model/event.js';
+import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { matchesFilter } from './instance-filter.js';
 
@@ -43,6 +44,25 @@ export function classifyChange(
     return { type: before === undefined ? 'join' : 'change', instance: current, revision };
   if (before === undefined) return undefined;
   return { type: 'leave', instance: current ?? before, revision, reason: getLeaveReason(change) };
+}
+
+/**
+ * Translates the events of instance nodes without the list that they apply to. Returns undefined if
+ * an instance was overwritten with other data, because its event does not hold the instance.
+ */
+export function translateEvents(events: readonly TreeEvent[]): InstanceChange[] | undefined {
+  const changes: InstanceChange[] = [];
+  for (const event of events) {
+    const { type, cause, revision } = event;
+    const instance = decodeInstance(event);
+    const isNew = type === 'created' || event.wasVacant === true;
+    if (type === 'changed' && !isNew && instance === undefined) return undefined;
+    const before = isNew ? undefined : instance;
+    const current = type === 'deleted' ? undefined : instance;
+    const change = classifyChange({ type, cause, revision, before, current }, undefined);
+    if (change !== undefined) changes.push(change);
+  }
+  return changes;
 }
 
 function getLeaveReason({ type, cause, current }: NodeChange): InstanceLeaveReason {

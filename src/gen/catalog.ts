@@ -431,11 +431,11 @@ export interface SubscribeRequest {
   readonly filter: InstanceFilter | undefined;
   /**
    * If nonzero, resumes the subscription with the changes after this revision, provided that the
-   * event history still covers it. With a filter, a CHANGE or LEAVE may then refer to an instance
-   * that did not match before.
+   * event history still covers it. The current settings follow them.
    *
-   * If the effective instances differ from the registered ones, or may have differed at that
-   * revision, the stream starts with a resync snapshot instead.
+   * The stream starts with a resync snapshot instead if it has a filter and the service has changed,
+   * or if the effective instances differ from the registered ones, or may have differed at that
+   * revision.
    */
   readonly afterRevision: number;
   /**
@@ -501,7 +501,8 @@ export interface InstanceChanges {
   /** True if this revision's changes continue in the next message. */
   readonly more: boolean;
   /**
-   * True if the changes were coalesced because the client was slow. They then hold only the net
+   * True if the changes of several revisions were coalesced, because the client was slow or the
+   * effective instances differ from the registered ones. They then hold only the net
    * change of each instance between the last delivered state and `revision`. An instance that
    * joined and left in between is omitted. One that left and rejoined (with a new create_revision)
    * appears as a LEAVE followed by a JOIN. One that was taken over is a CHANGE with a new

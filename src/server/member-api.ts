@@ -79,14 +79,6 @@ export interface Service {
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): ServiceHistory;
   /**
-   * Returns true if routing leaves the service's registered instances unchanged, and the service
-   * has had no traffic split since revision `since`. Safe to call from within a `Sink` callback.
-   */
-  isUnrouted(
-    request: RoutingQuery,
-    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
-  ): boolean;
-  /**
    * Returns the cluster events that this member saw since `from` (milliseconds since the Unix
    * epoch). If `instance` ("service/id") is given, returns only the event that records that
    * instance's most recent deregistration.
@@ -118,11 +110,6 @@ export interface ManagedInstanceObserver {
   replace(nodes: readonly TreeNode[]): void;
   /** `node` is undefined if the path no longer holds a managed instance. */
   update(path: string, node: TreeNode | undefined): void;
-}
-
-export interface RoutingQuery {
-  readonly service: string;
-  readonly since: number;
 }
 
 /** Tracks clients that poll services, and therefore see changes only after a delay. */

@@ -40,7 +40,6 @@ import type {
   AttachOptions,
   LeaderContact,
   MemberView,
-  RoutingQuery,
   Service,
   ServiceStatus,
   Sink,
@@ -266,14 +265,6 @@ export class Member implements Service, TransportHandler {
   }
 
   calls: Service['calls'] = (...args) => this.core.parts.clients.calls.read(...args);
-
-  isUnrouted(
-    { service, since }: RoutingQuery,
-    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
-  ): boolean {
-    const name = qualifyName(resolveNamespaceRoot(principal), service);
-    return this.core.parts.clients.routing.isUnroutedSince(name, since);
-  }
 
   get readers(): Service['readers'] {
     return this.core.parts.readers;

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Gauge } from 'prom-client';
+import { type FeedOptions, InstanceFeed, RetainedLists } from '../../api/cache/instance-feed.js';
 import type { ViewSubscription } from '../../api/cache/materializer.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type {
@@ -49,6 +50,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   readonly #services: Pool<ServiceSubscription>;
   readonly #catalog: Pool<CatalogSubscription>;
   readonly #authorizers: Pool<TokenAuthorizer>;
+  readonly #retainedLists = new RetainedLists();
   readonly #stopSweeping: Cancel;
   #names: ReadonlySet<string> = new Set();
   /** The services in the disk cache, which is listed once for each outage. */
@@ -107,6 +109,17 @@ export class AgentCatalog implements CatalogReader<Principal> {
     onChange: () => void,
   ): ViewSubscription<ServiceState> {
     return this.#openService(service, principal, onChange);
+  }
+
+  /** Subscribes to a service's changes. The caller must open and close the feed. */
+  subscribe<Message>(
+    service: string,
+    principal: Principal,
+    options: FeedOptions<Message>,
+  ): InstanceFeed<Message> {
+    const view = this.#openService(service, principal, options.onChange);
+    const readFirstState = (after = 0) => view.readAtLeast(after);
+    return new InstanceFeed({ view, readFirstState, retainedLists: this.#retainedLists }, options);
   }
 
   /** Returns the spelling under which a service is registered, for case-insensitive protocols. */

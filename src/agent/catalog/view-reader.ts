@@ -9,6 +9,7 @@ import type { SharedView } from './shared-view.js';
 import type { Grant, TokenAuthorizer } from './token-authorizer.js';
 
 const AUTHORIZATION_TIMEOUT_MS = 5_000;
+const CATCH_UP_TIMEOUT_MS = 5_000;
 
 export interface ReaderOptions<State extends object> {
   readonly time: Time;
@@ -67,6 +68,19 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
       }
     };
     await this.#waitUntil(hasChanged, waitMs, signal);
+  }
+
+  /** Returns the state once it has reached `revision`. Rejects with BEHIND if that takes too long. */
+  async readAtLeast(revision: number): Promise<State> {
+    const isReached = () => this.getState().lastChangeRevision >= revision;
+    const dueMs = this.#options.time.nowMs() + CATCH_UP_TIMEOUT_MS;
+    while (!isReached()) {
+      const waitMs = dueMs - this.#options.time.nowMs();
+      const text = `the agent has not yet caught up with revision ${revision}: retry the request`;
+      if (waitMs <= 0) throw new RollcallError('BEHIND', text);
+      await this.waitForChange({ after: this.getState().lastChangeRevision, waitMs });
+    }
+    return this.getState();
   }
 
   stop(): void {

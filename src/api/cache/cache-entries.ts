@@ -43,7 +43,8 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   readonly scope = 'subtree';
   readonly #nodes: ServiceNodes;
   readonly #clusterEpoch: string;
-  #instances: readonly Instance[] = [];
+  /** Undefined from a change until the next read, because building the list takes linear time. */
+  #instances: readonly Instance[] | undefined;
   readonly #changes = new Fifo<InstanceChange>();
   #aclRevisions: ReadonlyMap<number, number> = new Map();
   /** All changes after this revision are retained. */
@@ -78,6 +79,7 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   getState(): CachedServiceState {
     const { settings, view } = this.#nodes;
     const { revision } = view;
+    this.#instances ??= view.instances;
     const instances = this.#instances;
     const lastChangeRevision = this.#changeRevision;
     if (
@@ -85,7 +87,8 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
       this.#cachedState.lastChangeRevision === lastChangeRevision
     )
       return this.#cachedState;
-    const getChangesSince = (after: number) => this.#changesSince(after, lastChangeRevision);
+    const getChangesSince = (after: number) =>
+      after > revision ? undefined : this.#changesSince(after, lastChangeRevision);
     this.#cachedState = {
       instances,
       settings,
@@ -104,7 +107,7 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
 
   replace({ service, revision, childrenRevision, instances }: DecodedSnapshot): void {
     this.#nodes.replaceWith({ instances, service, revision });
-    this.#instances = this.#nodes.view.instances;
+    this.#instances = undefined;
     this.#cachedState = undefined;
     this.#cachedRange = undefined;
     this.#changeRevision = this.#nodes.view.instances.reduce(
@@ -121,11 +124,10 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     const instanceChanges = this.#nodes.apply(changes, revision);
     if (instanceChanges.length === 0 && settings === this.#nodes.settings) return false;
     this.#changeRevision = revision;
-    const { instances } = this.#nodes.view;
     // Settings can affect routing, so copy the list to invalidate results that are memoized by its
     // identity.
-    this.#instances = settings === this.#nodes.settings ? instances : [...instances];
-    for (const change of instanceChanges) this.#retainChange(change);
+    this.#instances = instanceChanges.length > 0 ? undefined : [...this.#nodes.view.instances];
+    for (const change of instanceChanges) this.#changes.push(change);
     if (changes.some(({ aclId }) => aclId !== 0))
       this.#recordAcls(changes, instanceChanges, revision);
     return true;
@@ -149,16 +151,17 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     this.#aclRevisions = aclRevisions;
   }
 
-  #retainChange(change: InstanceChange): void {
-    this.#changes.push(change);
-    if (this.#changes.length <= CATALOG_CACHE_CHANGES_MAX) return;
-    this.#retainedFrom = this.#changes.shift()!.revision;
-    this.#lastChangeBeforeRetained = this.#retainedFrom;
+  compact(): void {
+    while (this.#changes.length > CATALOG_CACHE_CHANGES_MAX) {
+      this.#retainedFrom = this.#changes.shift()!.revision;
+      this.#lastChangeBeforeRetained = this.#retainedFrom;
+      this.#cachedRange = undefined;
+    }
   }
 
   #changesSince(after: number, until: number): readonly InstanceChange[] | undefined {
     const isRetained = after >= this.#retainedFrom || after === this.#lastChangeBeforeRetained;
-    if (!isRetained || after > until) return undefined;
+    if (!isRetained) return undefined;
     // Cache the last range, because all watchers ask for the same one.
     if (this.#cachedRange?.after === after && this.#cachedRange.until === until)
       return this.#cachedRange.changes;

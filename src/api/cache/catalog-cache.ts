@@ -1,5 +1,5 @@
 /**
- * Catalog cache for protocols whose clients poll or use blocking queries. Each requested service,
+ * Catalog cache for clients that poll, use blocking queries or subscribe. Each requested service,
  * or the whole catalog, is a materialized view that a watch on this member's tree keeps up to date
  * while clients keep reading it, so repeated queries do not touch the tree. All clients and
  * protocols share a view, and each read of it is authorized.
@@ -21,6 +21,7 @@ import { POLLER_IDLE_TIMEOUT_MS } from '../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
 import type { Principal } from '../member-fanout.js';
 import type { SharedTicker } from '../shared-ticker.js';
 import {
@@ -29,6 +30,8 @@ import {
   ServiceCacheEntry,
   ServiceNamesEntry,
 } from './cache-entries.js';
+import { readChangeHistory, waitForRevision } from './change-history.js';
+import { type FeedOptions, InstanceFeed, RetainedLists } from './instance-feed.js';
 import { type MaterializedView, Materializer, type ViewSubscription } from './materializer.js';
 import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
 import { ServiceAuthorizer } from './service-authorizer.js';
@@ -71,6 +74,7 @@ const namesByLowerCase = memoizeWeak((services: Services) =>
 );
 
 export class CatalogCache implements CatalogReader<Principal> {
+  readonly retainedLists = new RetainedLists();
   readonly #context: CatalogCacheContext;
   /** Materialized views, keyed by namespace and service. */
   readonly #materializers = new MaterializerCache();
@@ -169,10 +173,47 @@ export class CatalogCache implements CatalogReader<Principal> {
    * the access rules may have changed. `getState` throws DENIED once the reader has lost access.
    */
   watch(service: string, reader: Principal, onChange: () => void): ViewSubscription<ServiceState> {
+    return this.#watch(service, reader, onChange).view;
+  }
+
+  /** Subscribes to a service's changes. The caller must open and close the feed. */
+  subscribe<Message>(
+    service: string,
+    reader: Principal,
+    options: FeedOptions<Message>,
+  ): InstanceFeed<Message> {
+    const context = this.#context;
+    const { view, materializer } = this.#watch(service, reader, options.onChange);
+    const readFirstState = async (after: number | undefined): Promise<ServiceState> => {
+      if (after !== undefined && after > context.service.revision)
+        await waitForRevision(context, after);
+      await materializer.sync();
+      const state = view.getState();
+      if (after === undefined || after > state.revision || state.since(after) !== undefined)
+        return state;
+      const missed = await readChangeHistory(context, {
+        namespace: toNamespaceName(resolveNamespaceRoot(reader)),
+        service,
+        after,
+        until: state.revision,
+        // Beyond this, a snapshot is smaller.
+        changesMax: Math.max(CATALOG_CACHE_CHANGES_MAX, state.instances.length),
+      });
+      return { ...state, since: (revision) => (revision === after ? missed : undefined) };
+    };
+    return new InstanceFeed({ view, readFirstState, retainedLists: this.retainedLists }, options);
+  }
+
+  close(): void {
+    this.#stopTasks?.();
+    this.#materializers.close();
+  }
+
+  #watch(service: string, reader: Principal, onChange: () => void) {
     const authorizer = this.#createAuthorizer(service, reader);
     const { materializer, release } = this.#acquireService(service, reader);
     const unlisten = materializer.listen(onChange);
-    return {
+    const view: ViewSubscription<ServiceState> = {
       ready: () => authorizer.admit().then(() => materializer.ready()),
       getState: () => {
         authorizer.authorize();
@@ -183,11 +224,7 @@ export class CatalogCache implements CatalogReader<Principal> {
         release();
       },
     };
-  }
-
-  close(): void {
-    this.#stopTasks?.();
-    this.#materializers.close();
+    return { view, materializer };
   }
 
   /** Authorizes the reader before and after `wait`, and returns what it may see of the service. */

@@ -12,10 +12,12 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
+import { NO_INDEX } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
 import { POLLER_IDLE_TIMEOUT_MS, REQUEST_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
-import type { Attachment, Delivery } from '../../server/member-api.js';
+import { ROOT } from '../../model/path.js';
+import type { Attachment, Delivery, ReadRequest } from '../../server/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
 import { CATALOG_CACHE_READ_BATCH_MAX, POLLERS_PER_SERVICE_MAX } from '../limits.js';
 import { getRejection } from '../operation.js';
@@ -55,10 +57,20 @@ export interface MaterializedView<State> {
   apply(changes: readonly WatchedChange[], revision: number): boolean;
   /** Records that the view contains everything up to this revision. */
   confirm(revision: number): void;
+  /** Drops old changes. Called after listeners have had the chance to read the new ones. */
+  compact?(): void;
   getState(): State;
 }
 
 const WATCH_REQUEST = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
+const SYNC_REQUEST: ReadRequest = {
+  type: 'read',
+  id: 2,
+  timeoutMs: 0,
+  query: { type: 'stat', path: ROOT },
+  consistency: 'session',
+  minRevision: NO_INDEX,
+};
 
 export interface ViewSubscription<State> {
   /** Resolves once the view has state to return. */
@@ -82,7 +94,12 @@ export class Materializer<State = unknown> implements CallSink {
   /** Time of each polling client's last poll, keyed by its identities. */
   readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
   #failure: RollcallError | undefined;
-  /** Listeners that are called on every change, and when the view becomes ready or fails. */
+  #hasUnnotifiedChanges = false;
+  /** The revision of the last response on the watch's connection. */
+  #syncedRevision = 0;
+  /** The read that `sync` waits for, if any. */
+  #pendingSync: { readonly done: Promise<void>; finish(): void } | undefined;
+  /** Listeners that are called after each batch of changes, and when the view becomes ready or fails. */
   readonly #listeners = new Set<() => void>();
 
   /** The view is read as the member itself, so its readers must be authorized elsewhere. */
@@ -159,6 +176,31 @@ export class Materializer<State = unknown> implements CallSink {
     }
   }
 
+  /** Resolves once the view has every change that the member had applied at the time of the call. */
+  async sync(): Promise<void> {
+    const { revision } = this.#context.service;
+    while (this.#syncedRevision < revision && !this.isClosed)
+      await (this.#pendingSync ?? this.#startSync()).done;
+    await this.ready();
+  }
+
+  /** Sends a read, whose response follows all events up to its revision (guarantee W10). */
+  #startSync() {
+    let finish!: () => void;
+    const done = new Promise<void>((resolve) => {
+      finish = resolve;
+    });
+    const pendingSync = { done, finish };
+    this.#pendingSync = pendingSync;
+    this.#attachment.submit([SYNC_REQUEST]);
+    return pendingSync;
+  }
+
+  #finishSync(): void {
+    this.#pendingSync?.finish();
+    this.#pendingSync = undefined;
+  }
+
   /**
    * Waits until the view changes from revision `after`, the view is closed, `waitMs` elapses or
    * `signal` aborts. `authorize` is called at each notification, and throws to end the wait.
@@ -202,6 +244,10 @@ export class Materializer<State = unknown> implements CallSink {
       if (this.#deferredDeliveries === undefined) this.#handleDelivery(delivery);
       else this.#deferredDeliveries.push(delivery);
     }
+    if (!this.#hasUnnotifiedChanges) return;
+    this.notifyListeners();
+    this.#view.compact?.();
+    this.#hasUnnotifiedChanges = false;
   }
 
   /** Always 0, because deliveries are consumed as they arrive. */
@@ -211,6 +257,7 @@ export class Materializer<State = unknown> implements CallSink {
 
   fail(error: RollcallError): void {
     this.#failure ??= error;
+    this.#finishSync();
     this.notifyListeners();
     // Close the watch connection later, because the member's API must not be called from inside one
     // of its own callbacks.
@@ -233,6 +280,10 @@ export class Materializer<State = unknown> implements CallSink {
         return this.#apply(delivery.batch);
       case 'bookmark':
         return this.#view.confirm(delivery.revision);
+      case 'queryResult':
+        this.#syncedRevision = delivery.revision;
+        if (this.isReady) this.#view.confirm(delivery.revision);
+        return this.#finishSync();
       case 'live':
         this.#isLeaderConfirmed = true;
         if (this.#hasSnapshot) this.#view.confirm(delivery.revision);
@@ -299,7 +350,7 @@ export class Materializer<State = unknown> implements CallSink {
     const changes = events.map((node) => {
       return { type: node.type, path: node.path, cause: node.cause, aclId: node.aclId, node };
     });
-    if (this.#view.apply(changes, revision)) this.notifyListeners();
+    if (this.#view.apply(changes, revision)) this.#hasUnnotifiedChanges = true;
   }
 
   notifyListeners(): void {

@@ -14,9 +14,7 @@ import type { ConnectionFence } from '../../model/command.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { Service } from '../../server/member-api.js';
 import type { ProtocolEnvironment } from '../environment.js';
-import { EncodedInstanceCache } from './encoded-instance-cache.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
-import { SnapshotQueue } from './snapshot-queue.js';
 import { UnaryCallerPool } from './unary-calls.js';
 import { WriteBatcher } from './write-batcher.js';
 
@@ -34,12 +32,8 @@ export interface GrpcContext extends Omit<ApiContext, 'close'> {
   readonly callers: UnaryCallerPool;
   readonly longCalls: Set<LongCall>;
   readonly streamRegistrations: StreamRegistrations;
-  /** The number of instances buffered for slow clients, across all subscriptions on this member. */
-  readonly waiting: { total: number };
   readonly backups: { inProgress: number };
-  readonly snapshots: SnapshotQueue;
   readonly writeBatcher: WriteBatcher;
-  readonly instances: EncodedInstanceCache;
   readonly diagnostics?: ProtocolContext['diagnostics'];
 }
 
@@ -60,11 +54,8 @@ export function createContext(
     callers: new UnaryCallerPool(baseContext),
     longCalls: new Set(),
     streamRegistrations: new StreamRegistrations(baseContext),
-    waiting: { total: 0 },
     backups: { inProgress: 0 },
-    snapshots: new SnapshotQueue(deps),
     writeBatcher: new WriteBatcher(deps),
-    instances: new EncodedInstanceCache(),
   };
 }
 

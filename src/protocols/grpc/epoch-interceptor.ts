@@ -49,12 +49,15 @@ export class EpochInterceptor {
     };
   }
 
+  /** Returns the epoch that the call names. A client that knows none is taken to mean this one. */
+  getClientEpoch(call: Pick<AnyCall, 'header'>): string {
+    return call.header(CLUSTER_EPOCH_HEADER) || this.#token;
+  }
+
   /** Returns a WRONG_CLUSTER error if the call was meant for another cluster epoch. */
   checkEpoch(call: Pick<AnyCall, 'header'>): RollcallError | undefined {
-    const expectedEpoch = call.header(CLUSTER_EPOCH_HEADER);
-    // A client that does not know the epoch yet may send an empty header.
-    if (expectedEpoch === undefined || expectedEpoch === '' || expectedEpoch === this.#token)
-      return undefined;
+    const expectedEpoch = this.getClientEpoch(call);
+    if (expectedEpoch === this.#token) return undefined;
     const message = `this cluster was replaced or restored (cluster epoch ${this.#token}, expected ${expectedEpoch}): restart the client`;
     return new RollcallError('WRONG_CLUSTER', message);
   }

@@ -13,16 +13,6 @@ export const STALLED_STREAM_OPERATIONS_MAX = 2 * ATTACHMENT_REQUESTS_MAX;
  */
 export const CALLERS_PER_CONNECTION_MAX = 64;
 /**
- * Maximum number of instance updates buffered for all slow subscribers together (about 200 bytes
- * each).
- */
-export const SUBSCRIPTIONS_WAITING_MAX = 1_000_000;
-/**
- * Maximum number of service snapshots being sent concurrently. Each takes about a millisecond per
- * event loop iteration.
- */
-export const SNAPSHOTS_AT_ONCE_MAX = 8;
-/**
  * Minimum time between two writes of changes to a subscriber while writes are batched, which is
  * also the most that batching delays a change.
  */
@@ -32,8 +22,6 @@ export const WRITE_BATCH_INTERVAL_MS = 100;
  * Writing to fewer takes about a millisecond per change, which is not worth a delay.
  */
 export const WRITE_BATCH_SUBSCRIBERS_MIN = 50;
-/** Size of the cache of encoded instances for new subscribers (about 50,000 instances). */
-export const ENCODED_INSTANCE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * Maximum instance data in one message of a snapshot, so that encoding it stays well within
  * SLICE_MS_MAX.

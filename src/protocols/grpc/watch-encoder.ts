@@ -54,18 +54,15 @@ const NODE_OVERHEAD_BYTES = 128;
 type Sized = Pick<TreeNode, 'path' | 'data' | 'override' | 'extension'>;
 
 /**
- * Splits nodes into chunks of about `bytesMax` bytes. Always returns at least one chunk, which may
- * be empty.
+ * Splits nodes into chunks of about PAGE_BYTES_MAX bytes. Always returns at least one chunk, which
+ * may be empty.
  */
-export function chunkByBytes<T extends Sized>(
-  nodes: readonly T[],
-  bytesMax = PAGE_BYTES_MAX,
-): (readonly T[])[] {
+function chunkByBytes<T extends Sized>(nodes: readonly T[]): (readonly T[])[] {
   const parts: T[][] = [[]];
   let bytes = 0;
   for (const node of nodes) {
     const size = estimateSize(node);
-    if (bytes > 0 && bytes + size > bytesMax) {
+    if (bytes > 0 && bytes + size > PAGE_BYTES_MAX) {
       parts.push([]);
       bytes = 0;
     }

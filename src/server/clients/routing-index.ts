@@ -36,8 +36,6 @@ interface RoutingEntry {
    * may change the weights.
    */
   readonly toRoute: Set<string>;
-  /** The revision since which the service is known to have had no traffic split. */
-  noSplitSince: number;
 }
 
 const weightsById = memoizeWeak(
@@ -76,16 +74,6 @@ export class RoutingIndex {
   }
 
   /**
-   * Returns whether routing leaves the service's instances unchanged, and it has had no traffic
-   * split at `revision` or later. `service` is a namespace-qualified name.
-   */
-  isUnroutedSince(service: string, revision: number): boolean {
-    const entry = this.#getOrCreateEntry(servicePath(service));
-    if (entry === undefined) return true;
-    return !entry.hasSplit && entry.toRoute.size === 0 && entry.noSplitSince <= revision;
-  }
-
-  /**
    * Returns each instance's weight after routing, by instance id. Returns undefined if routing
    * leaves the service's instances unchanged.
    */
@@ -96,10 +84,11 @@ export class RoutingIndex {
     const path = servicePath(service);
     const list = this.#lists.get(path);
     this.#lists.delete(path);
-    if (this.isUnroutedSince(service, Number.POSITIVE_INFINITY)) return undefined;
+    const entry = this.#getOrCreateEntry(path);
+    if (entry === undefined || (!entry.hasSplit && entry.toRoute.size === 0)) return undefined;
     const instanceList = list ?? this.#decode(path);
     this.#lists.set(path, instanceList);
-    const { settings } = this.#services.get(path)!;
+    const { settings } = entry;
     return weightsById(
       getEffectiveInstances({ instances: instanceList.instances, settings }, filter),
     );
@@ -118,7 +107,6 @@ export class RoutingIndex {
       settings,
       hasSplit: parseSplit(settings) !== undefined,
       toRoute: new Set(candidates.filter(needsRouting).map(({ id }) => id)),
-      noSplitSince: settings.revision,
     };
     this.#services.set(path, entry);
     return entry;
@@ -168,7 +156,6 @@ export class RoutingIndex {
       this.#lists.delete(path);
       return;
     }
-    if (entry.hasSplit) entry.noSplitSince = event.revision;
     entry.settings = readSettingsView(event);
     entry.hasSplit = parseSplit(entry.settings) !== undefined;
     // Replace the list object, because routing results are cached by list identity and the new

@@ -188,12 +188,12 @@ describe.each([
 });
 
 describe('Subscribe', () => {
-  test('Subscribe sends a resync snapshot when the last positive weight becomes 0', async () => {
+  test('Subscribe sends the effective weight when the last positive weight becomes 0', async () => {
     await register('to-zero', 'a');
     const stream = await subscribeOverGrpc({ service: 'to-zero' });
     await stream.next();
     await register('to-zero', 'a', 0);
-    expect(await stream.next()).toEqual({ resync: true, weights: { a: 1 } });
+    expect(await stream.next()).toEqual(['CHANGE a 1']);
   });
 
   test('Subscribe sends service settings and progress notifications while a traffic split is active', async () => {

@@ -3,6 +3,7 @@
  * it missed while disconnected.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { CATALOG_CACHE_CHANGES_MAX } from '../../../src/api/limits.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { serializeInstance } from '../../../src/protocols/http/routes/instance-json.js';
@@ -10,6 +11,7 @@ import { HTTP_WAITING_MAX } from '../../../src/protocols/http-common/limits.js';
 import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
 import { toInstanceMessage } from '../../../src/rpc/proto-conversions.js';
 import { toJson } from '../../../src/rpc/proto-json.js';
+import { services } from '../../../src/rpc/service-definitions.js';
 import { until } from '../../support/drill.js';
 import {
   type EventStream,
@@ -81,12 +83,32 @@ test('a client that resumes with Last-Event-ID receives exactly the changes that
   expect((await upToDateStream.next('changes'))!.data.changes[0].instance.id).toBe('d');
 });
 
-test('resuming from a compacted revision or another cluster epoch returns a resync snapshot', async () => {
+test('a client that resumes at a member that has not cached the service receives the changes that it missed', async () => {
+  await register('uncached/a');
+  await register('cached/a');
+  const { id } = (await (await openStream('/services/cached')).next('snapshot'))!;
+  await register('uncached/b');
+  await deregister('uncached/a');
+  const resumedStream = await openStream('/services/uncached', id);
+  expect([await resumedStream.next(), await resumedStream.next()]).toMatchObject([
+    { event: 'changes', data: { changes: [{ type: 'JOIN', instance: { id: 'b' } }] } },
+    { event: 'changes', data: { changes: [{ type: 'LEAVE', instance: { id: 'a' } }] } },
+  ]);
+});
+
+test('resuming after too many changes, or from another cluster epoch, returns a resync snapshot', async () => {
   await register('gap/a');
-  const { id } = (await (await openStream('/services/gap')).next())!;
-  const [clusterEpoch] = id.split(':');
-  const compactedStream = await openStream('/services/gap', `${clusterEpoch}:1`);
-  expect((await compactedStream.next())!.data).toMatchObject({ resync: true, epochChanged: false });
+  const firstStream = await openStream('/services/gap');
+  const { id } = (await firstStream.next())!;
+  firstStream.close();
+  const spec = { service: 'gap', id: 'b', static: true, takeover: true };
+  await Promise.all(
+    Array.from({ length: 3 * CATALOG_CACHE_CHANGES_MAX }, (_, i) =>
+      http.harness.call(services.Catalog.Register, { ...spec, port: i + 1 }),
+    ),
+  );
+  const lateStream = await openStream('/services/gap', id);
+  expect((await lateStream.next())!.data).toMatchObject({ resync: true, epochChanged: false });
   const otherEpochStream = await openStream('/services/gap', 'elsewhere.1:5');
   expect((await otherEpochStream.next())!.data).toMatchObject({ resync: true, epochChanged: true });
   await expect(openStream('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
@@ -108,14 +130,10 @@ test('a filtered stream sends JOIN and LEAVE as an instance starts and stops mat
 test('a service stream sends the service settings at the start and whenever they change', async () => {
   const events = await openStream('/services/set');
   await events.next('settings');
-  const { harness } = http;
-  await harness.call(
-    (await import('../../../src/rpc/service-definitions.js')).services.Catalog.SetService,
-    {
-      service: 'set',
-      settings: { fields: { expected: '3' } },
-    },
-  );
+  await http.harness.call(services.Catalog.SetService, {
+    service: 'set',
+    settings: { fields: { expected: '3' } },
+  });
   expect((await events.next('settings'))!.data.fields).toEqual({ expected: '3' });
 });
 

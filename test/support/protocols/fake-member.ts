@@ -43,7 +43,6 @@ export function createFakeMemberContext(
       forward: () =>
         Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
-    isUnrouted: () => true,
     readers: { recordPoll: () => {}, waitMs: () => 250 },
     clusterVersion: 1,
     revision: 0,

@@ -369,7 +369,7 @@ export const LAYERS: readonly Layer[] = [
       'model',
       'codec',
       'catalog',
-      'api/cache/cache-entries.ts',
+      'api/cache',
       'api/limits.ts',
     ],
     types: ['agent', 'api', 'client/index.ts'],

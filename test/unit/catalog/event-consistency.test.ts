@@ -5,20 +5,20 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { translateEvents } from '../../../src/catalog/instance-changes.js';
 import { ServiceView } from '../../../src/catalog/service-view.js';
 import { SharedFilter } from '../../../src/catalog/shared-watch-filter.js';
 import { watchInstanceChanges } from '../../../src/cli/watch/hooks.js';
 import { toInstanceEvents } from '../../../src/client/discovery/catalog-operations.js';
 import type { InstanceEvent } from '../../../src/client/index.js';
-import { encodeInstance, servicePath } from '../../../src/codec/instance.js';
+import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
 import type { CommandBody, TransactOperation } from '../../../src/model/command.js';
-import type { EventBatch } from '../../../src/model/event.js';
+import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { parentPath } from '../../../src/model/path.js';
 import { fromInstanceMessage } from '../../../src/rpc/proto-conversions.js';
-import type { Delivery } from '../../../src/server/member-api.js';
 import { FeedReader } from '../../support/feed-reader.js';
 import { spec } from '../../support/instance.js';
 import { propertyRuns } from '../../support/property-runs.js';
@@ -98,22 +98,15 @@ function override({ id, action }: { readonly id: string; readonly action: string
 class Subscriber extends FeedReader {
   readonly eventLog: string[] = [];
   readonly instancesById = new Map<string, string>();
+  hasResynced = false;
 
   constructor(filter: InstanceFilter | undefined, knownInstances: readonly Instance[] = []) {
-    super(PATH, filter, ({ changes }) => {
+    super(SERVICE, filter, ({ changes, snapshot }) => {
+      this.hasResynced ||= snapshot?.resync === true;
       for (const change of changes?.changes ?? []) this.#applyChange(change, changes!.revision);
     });
     for (const instance of knownInstances)
       this.instancesById.set(instance.id, formatInstance(instance));
-  }
-
-  /** Delivers the initial snapshot of a service that has no instances. */
-  sendEmptySnapshot(revision: number): this {
-    const flags = { complete: true, resync: false, isEpochChanged: false, restarted: false };
-    const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
-    this.deliver({ ...snapshot, revision: asRevision(revision) });
-    this.pull();
-    return this;
   }
 
   /**
@@ -133,10 +126,6 @@ class Subscriber extends FeedReader {
     if (type === 2) this.instancesById.delete(instance.id);
     else this.instancesById.set(instance.id, formatInstance(instance));
   }
-}
-
-function toEventsDelivery(batch: EventBatch): Delivery {
-  return { type: 'events', watch: 1, batch };
 }
 
 function formatEvent(
@@ -201,16 +190,16 @@ it.each(FILTERS)(
         // This watcher receives only the events that pass the server-side filter.
         const prefilteredWatcher = new SdkWatcher(filter, revision);
         const sharedFilter = new SharedFilter(filter ?? {});
-        const [fastSubscriber, slow] = [0, 1].map(() =>
-          new Subscriber(filter).sendEmptySnapshot(revision),
+        const [fastSubscriber, slow] = await Promise.all(
+          [0, 1].map(() => new Subscriber(filter).load([], revision).open()),
         );
         for (const { step, pace } of steps) {
           const batch = service.applyStep(step);
           sdk.deliver(batch);
           const filteredBatch = sharedFilter.filterEvents(batch);
           if (filteredBatch !== undefined) prefilteredWatcher.deliver(filteredBatch);
-          fastSubscriber!.deliver(toEventsDelivery(batch));
-          slow!.deliver(toEventsDelivery(batch), pace.hasCapacity);
+          fastSubscriber!.apply(batch);
+          slow!.apply(batch, pace.hasCapacity);
           slow!.pull(pace.pulls);
         }
         slow!.pull();
@@ -242,9 +231,9 @@ async function collectExecEvents(events: readonly InstanceEvent[]) {
   return received;
 }
 
-it('a subscriber that resumes from a revision receives exactly the events after that revision', () => {
-  fc.assert(
-    fc.property(scenarioArbitrary, fc.nat(25), (steps, resumeAfterStep) => {
+it('a subscriber that resumes from a revision receives exactly the events after that revision', async () => {
+  await fc.assert(
+    fc.asyncProperty(scenarioArbitrary, fc.nat(25), async (steps, resumeAfterStep) => {
       const service = new ServiceFixture();
       const sdk = new SdkWatcher(undefined, service.driver.tree.revision);
       let knownInstances = sdk.view.instances;
@@ -257,9 +246,14 @@ it('a subscriber that resumes from a revision receives exactly the events after 
       const { tree } = service.driver;
       const matches = ({ path }: { readonly path: string }) => parentPath(path) === PATH;
       const page = tree.since(asRevision(revision), matches);
-      const resumedSubscriber = new Subscriber(undefined, knownInstances);
-      if (page !== 'compacted')
-        for (const batch of page.batches) resumedSubscriber.deliver(toEventsDelivery(batch));
+      const events = page === 'compacted' ? [] : page.batches.flatMap((batch) => batch.events);
+      const resumedSubscriber = await new Subscriber(undefined, knownInstances)
+        .load([], tree.revision)
+        .open({ revision, missed: translateEvents(events) });
+      const isOverwritten = (event: TreeEvent) =>
+        event.type === 'changed' && event.wasVacant !== true && decodeInstance(event) === undefined;
+      expect(resumedSubscriber.hasResynced).toBe(events.some(isOverwritten));
+      if (resumedSubscriber.hasResynced) return;
       expect(resumedSubscriber.eventLog).toEqual(sdk.eventLog.filter(isAfter(revision)));
     }),
     { numRuns: propertyRuns(300) },

@@ -38,7 +38,7 @@ export interface DiscoveryDeps {
   readonly context: Pick<CallContext, 'deps' | 'onFault'> & Partial<Pick<CallContext, 'service'>>;
   readonly catalogCache: Pick<
     CatalogCache,
-    'read' | 'waitForChange' | 'waitForAnyChange' | 'watch'
+    'read' | 'waitForChange' | 'waitForAnyChange' | 'subscribe'
   >;
   readonly streams: EventStreamDeps;
   /** Returns how old a state without `staleMs` may be, or undefined while it is current. */

@@ -1,23 +1,22 @@
 /**
- * Tests what happens when the total backlog for slow subscribers exceeds its limit. The member is
+ * Tests what happens when the lists that slow subscribers hold exceed their limit. The member is
  * real, but the calls are fakes that accept bytes only on demand, which a real connection cannot be
  * forced to do.
  */
 
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { RETAINED_INSTANCES_MAX } from '../../../../src/api/limits.js';
 import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { SubscribeResponse } from '../../../../src/gen/index.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/adapter-context.js';
-import {
-  SNAPSHOTS_AT_ONCE_MAX,
-  SUBSCRIPTIONS_WAITING_MAX,
-} from '../../../../src/protocols/grpc/limits.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
+import type { Delivery, Sink } from '../../../../src/server/member-api.js';
 import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
@@ -71,17 +70,25 @@ class ManualReadCall extends EventEmitter {
   }
 }
 
-function createContextWithBacklog(backlog: { total: number }) {
-  const { service, metrics } = harness.member;
-  return {
-    ...createContext({
-      service,
-      metrics,
-      api: createProtocolContext(service).api,
-      deps: createEnvironment(systemTime),
-    }),
-    waiting: backlog,
+/** Starts subscriptions on a member whose other slow subscribers hold `retainedCount` instances. */
+function startSubscribers(service: string, { count = 1, retainedCount = 0 } = {}) {
+  const { service: member, metrics } = harness.member;
+  const { api } = createProtocolContext(member);
+  const deps = createEnvironment(systemTime);
+  const context = createContext({ service: member, metrics, api, deps });
+  const { retainedLists } = api.catalogCache;
+  retainedLists.retain(new Array(retainedCount));
+  const calls = Array.from({ length: count }, () => new ManualReadCall(service));
+  onTestFinished(() => {
+    for (const call of calls) call.emit('cancelled');
+    expect(retainedLists.total).toBe(retainedCount);
+    api.close();
+  });
+  for (const call of calls) expect(subscribe(context, call as never)).toBeUndefined();
+  const deliver = (...batch: Delivery[]) => {
+    for (const subscription of context.longCalls) (subscription as unknown as Sink).deliver(batch);
   };
+  return { calls, call: calls[0]!, retainedLists, deliver };
 }
 
 /**
@@ -97,128 +104,101 @@ const register = (service: string, id: string, size = 700_000) =>
     tags: { large: 'x'.repeat(size) },
   });
 
-it('a slow subscriber’s backlog is dropped at the limit and replaced by a resync snapshot when it reads again', async () => {
-  await register('w1', 'a');
-  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX - 1 };
-  const call = new ManualReadCall('w1');
-  expect(subscribe(createContextWithBacklog(backlog) as never, call as never)).toBeUndefined();
-  await eventually(() => call.kinds.length === 1);
-  for (const id of ['b', 'c']) await register('w1', id, 1);
-  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
-  expect(call.kinds).toEqual(['snapshot']);
-  // Simulate other subscribers catching up, which frees capacity for this subscriber's snapshot.
-  backlog.total -= 100;
-  await eventually(() => {
-    call.readAll();
-    return call.kinds.length === 5;
+/** Returns subscribers that have a list of one instance, and have stopped reading after a change. */
+async function stallSubscribers(service: string, isRouted: boolean, retainedCount: number) {
+  await register(service, 'a', 1);
+  const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });
+  if (isRouted) await harness.call(services.Catalog.SetService, { service, settings: { fields } });
+  const subscribers = startSubscribers(service, { count: 2, retainedCount });
+  await eventually(() => subscribers.calls.every(({ kinds }) => kinds.length === 2));
+  await register(service, 'large');
+  await eventually(() => subscribers.calls.every(({ kinds }) => kinds.length === 3));
+  return subscribers;
+}
+
+describe.each([false, true])('with a traffic split: %s', (isRouted) => {
+  it('slow subscribers share one retained list, and get the missed changes when they read again', async () => {
+    const service = `shared-${isRouted}`;
+    const { calls, call, retainedLists } = await stallSubscribers(service, isRouted, 0);
+    for (const id of ['b', 'c']) await register(service, id, 1);
+    expect(retainedLists.total).toBe(2);
+    for (const slowCall of calls) slowCall.readAll();
+    const missed = call.messages
+      .flatMap(({ changes }) => changes ?? [])
+      .map(
+        ({ coalesced, changes }) => `${changes.map(({ instance }) => instance!.id)} ${coalesced}`,
+      );
+    expect(missed.slice(1)).toEqual(isRouted ? ['b,c true'] : ['b false', 'c false']);
+    expect(retainedLists.total).toBe(0);
   });
-  const snapshots = call.messages.flatMap(({ snapshot }) => snapshot ?? []);
-  const snapshotSummary = snapshots.map(({ resync, instances }) => [
-    resync,
-    instances.map(({ id }) => id),
-  ]);
-  expect(snapshotSummary).toEqual([
-    [false, ['a']],
-    [true, ['a']],
-    [true, ['b', 'c']],
-  ]);
-  call.emit('cancelled');
-  expect([backlog.total, call.errors]).toEqual([SUBSCRIPTIONS_WAITING_MAX - 101, []]);
+
+  it('a slow subscriber’s list is dropped at the limit, and it gets a resync snapshot when it reads again', async () => {
+    const service = `dropped-${isRouted}`;
+    const { call, retainedLists } = await stallSubscribers(
+      service,
+      isRouted,
+      RETAINED_INSTANCES_MAX,
+    );
+    await register(service, 'b', 1);
+    expect(retainedLists.total).toBe(RETAINED_INSTANCES_MAX);
+    await eventually(() => {
+      call.readAll();
+      return call.snapshotInstanceCount === 1 + 3;
+    });
+    expect(call.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.resync).toBe(true);
+    expect(call.errors).toEqual([]);
+  });
 });
 
-it("when the member's limit on buffered data is reached, a slow subscriber that is still receiving its snapshot is disconnected with RESOURCE_EXHAUSTED", async () => {
+it('at the limit, a slow subscriber whose unfinished snapshot becomes outdated is disconnected with RESOURCE_EXHAUSTED', async () => {
   for (const id of ['a', 'b', 'c']) await register('w2', id);
-  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX };
-  const call = new ManualReadCall('w2');
-  expect(subscribe(createContextWithBacklog(backlog) as never, call as never)).toBeUndefined();
+  const { call } = startSubscribers('w2', { retainedCount: RETAINED_INSTANCES_MAX });
+  await eventually(() => call.kinds.length === 1);
+  await register('w2', 'd', 1);
   await eventually(() => call.errors.length === 1);
   expect(call.errors[0]!.code).toBe(status.RESOURCE_EXHAUSTED);
   expect(call.errors[0]!.details).toMatchInlineSnapshot(
-    `"this member holds too much data for slow subscribers"`,
+    `"too much data is held for slow subscribers: read faster, and retry"`,
   );
-  await eventually(() => backlog.total === SUBSCRIPTIONS_WAITING_MAX);
 });
 
-it('many subscribers that start at once all get a full snapshot, a few at a time', async () => {
+it('many subscribers that start at once all get a full snapshot, even at the limit and beside one that never reads', async () => {
   const count = 2_000;
   const ids = Array.from({ length: count }, (_, i) => `i${i}`);
   for (let offset = 0; offset < count; offset += 500)
-    await Promise.all(ids.slice(offset, offset + 500).map((id) => register('w3', id, 1)));
-  const freeCapacity = 2 * SNAPSHOTS_AT_ONCE_MAX * count;
-  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX - freeCapacity };
-  const context = createContextWithBacklog(backlog) as never;
-  const subscribers = Array.from({ length: 40 }, () => new ManualReadCall('w3'));
-  for (const call of subscribers) subscribe(context, call as never);
+    await Promise.all(ids.slice(offset, offset + 500).map((id) => register('w3', id, 200)));
+  const { calls } = startSubscribers('w3', { count: 40, retainedCount: RETAINED_INSTANCES_MAX });
+  const [stalled, ...readers] = calls;
   await eventually(() => {
-    for (const call of subscribers) call.readAll();
-    return subscribers.every(
-      (call) => call.snapshotInstanceCount === count || call.errors.length > 0,
-    );
+    for (const call of readers) call.readAll();
+    return readers.every((call) => call.snapshotInstanceCount === count || call.errors.length > 0);
   });
-  expect(subscribers.flatMap(({ errors }) => errors)).toEqual([]);
-  for (const call of subscribers) call.emit('cancelled');
-  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX - freeCapacity);
+  expect(calls.flatMap(({ errors }) => errors)).toEqual([]);
+  expect(stalled!.snapshotInstanceCount).toBeLessThan(count);
 });
 
-it('subscribers that never read delay another subscriber’s snapshot only briefly', async () => {
-  for (const id of ['a', 'b']) await register('w4', id);
-  const context = createContextWithBacklog({ total: 0 }) as never;
-  const slowCalls = Array.from({ length: SNAPSHOTS_AT_ONCE_MAX }, () => new ManualReadCall('w4'));
-  const fastCall = new ManualReadCall('w4');
-  for (const call of [...slowCalls, fastCall]) subscribe(context, call as never);
-  await eventually(() => slowCalls.every(({ kinds }) => kinds.length === 1));
-  expect(fastCall.kinds).toEqual([]);
-  await eventually(() => {
-    fastCall.readAll();
-    return fastCall.kinds.length === 3;
-  });
-  for (const call of [...slowCalls, fastCall]) call.emit('cancelled');
-});
+describe('progress notifications', () => {
+  async function stallWithMissedChange(service: string) {
+    const { call, deliver } = await stallSubscribers(service, false, 0);
+    const revision = asRevision((await register(service, 'b', 1)).revision);
+    call.messages.length = 0;
+    return { call, deliver, revision, getKinds: () => call.messages.map(({ kind }) => kind) };
+  }
 
-/**
- * Sets a traffic split on a service, and returns two subscribers to it that stop reading after the
- * first messages.
- */
-async function stallSubscribersUnderSplit(service: string, backlog: { total: number }) {
-  await register(service, 'a', 1);
-  const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });
-  await harness.call(services.Catalog.SetService, { service, settings: { fields } });
-  const context = createContextWithBacklog(backlog);
-  const calls = [new ManualReadCall(service), new ManualReadCall(service)];
-  onTestFinished(() => {
-    for (const call of calls) call.emit('cancelled');
-    context.catalogCache.close();
+  it('a slow subscriber gets no bookmark or live message before the changes that it has missed', async () => {
+    const { call, deliver, revision, getKinds } = await stallWithMissedChange('p1');
+    deliver({ type: 'stale', ageMs: 2_000 }, { type: 'live', revision });
+    deliver({ type: 'bookmark', revision });
+    expect(getKinds()).toEqual(['stale']);
+    call.readAll();
+    expect(getKinds()).toEqual(['stale', 'changes', 'live', 'bookmark']);
+    expect(call.messages.at(-1)!.bookmark).toBe(revision);
   });
-  for (const call of calls) subscribe(context, call as never);
-  await eventually(() => calls.every(({ kinds }) => kinds.length === 2));
-  await register(service, 'large');
-  await eventually(() => calls.every(({ kinds }) => kinds.length === 3));
-  return calls;
-}
 
-it('slow subscribers of a service with a traffic split share one buffered instance list, and get the missed changes in one message when they read again', async () => {
-  const backlog = { total: 0 };
-  const calls = await stallSubscribersUnderSplit('w5', backlog);
-  for (const id of ['b', 'c']) await register('w5', id, 1);
-  expect(backlog.total).toBe(2);
-  for (const call of calls) call.readAll();
-  const { changes } = calls[0]!.messages.findLast(({ kind }) => kind === 'changes')!;
-  expect(changes).toMatchObject({
-    coalesced: true,
-    changes: [{ instance: { id: 'b' } }, { instance: { id: 'c' } }],
+  it('an unsent live message is dropped if the subscription becomes stale again', async () => {
+    const { call, deliver, revision, getKinds } = await stallWithMissedChange('p2');
+    deliver({ type: 'live', revision }, { type: 'stale', ageMs: 2_000 });
+    call.readAll();
+    expect(getKinds()).toEqual(['stale', 'changes']);
   });
-  expect(backlog.total).toBe(0);
-});
-
-it('a slow subscriber of a service with a traffic split gets a resync snapshot when the backlog limit is exceeded', async () => {
-  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX };
-  const [call] = await stallSubscribersUnderSplit('w6', backlog);
-  await register('w6', 'b', 1);
-  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
-  await eventually(() => {
-    call!.readAll();
-    return call!.snapshotInstanceCount === 1 + 3;
-  });
-  expect(call!.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.resync).toBe(true);
-  expect(call!.errors).toEqual([]);
 });

@@ -93,8 +93,8 @@ describe('service settings', () => {
   });
 });
 
-// Runs with weights 1 and 0, because an instance with weight 0 makes the member serve subscribers
-// through a different code path, which applies routing.
+// Runs with weights 1 and 0, because an instance with weight 0 makes the member apply routing. It
+// then coalesces the revisions that it applied in one event-loop iteration.
 describe.each([1, 0])(
   'a subscriber that stops reading, with a lowest weight of %i',
   (lowestWeight) => {
@@ -105,7 +105,9 @@ describe.each([1, 0])(
         const spec = { service, id: `i${weight % 10}`, port: 1, weight, tags };
         return harness.call(Catalog.Register, { ...spec, static: true, takeover: true });
       };
-      for (let i = lowestWeight; i < lowestWeight + 10; i++) await register(i);
+      for (let i = 1; i <= 10; i++) await register(i);
+      const lowest = { service, id: 'lowest', port: 1, weight: lowestWeight, static: true };
+      await harness.call(Catalog.Register, lowest);
       const slow = harness.openServerStream(Catalog.Subscribe, { service });
       const fast = harness.openServerStream(Catalog.Subscribe, { service });
       await nextSettings(slow);
@@ -115,18 +117,18 @@ describe.each([1, 0])(
       const receiveUpTo = async (end: number) => {
         while ((receivedRevisions.at(-1) ?? 0) < end) {
           const { changes } = await fast.next((message) => message.changes !== undefined);
-          expect(changes!.coalesced).toBe(false);
+          if (lowestWeight > 0) expect(changes!.coalesced).toBe(false);
           receivedRevisions.push(changes!.revision);
         }
       };
-      for (let i = 10; i < 1_000; i += 30) {
+      for (let i = 11; i < 1_000; i += 30) {
         const burst = await Promise.all(Array.from({ length: 30 }, (_, k) => register(i + k)));
         // Keep the fast subscriber caught up, so that it has no backlog when the next burst starts.
         await receiveUpTo(Math.max(...burst.map(({ revision }) => revision)));
       }
-      const last = await register(1_000);
+      const last = await register(1_010);
       await receiveUpTo(last.revision);
-      expect(receivedRevisions).toHaveLength(991);
+      if (lowestWeight > 0) expect(receivedRevisions).toHaveLength(991);
       slow.resume();
       const view = new SubscriberView();
       const messages: SubscribeResponse[] = [];
@@ -141,7 +143,7 @@ describe.each([1, 0])(
       }
       expect(messages.some(({ changes }) => changes!.coalesced)).toBe(true);
       expect(messages.length).toBeLessThan(400);
-      expect(view.weightsById.get('i0')).toBe(1_000);
+      expect(view.weightsById.get('i0')).toBe(1_010);
       slow.cancel();
       fast.cancel();
     });
@@ -167,8 +169,8 @@ async function registerMany(stream: SessionStream, service: string): Promise<voi
 describe('a service of 20 000 instances', () => {
   it('a service with 20,000 instances is delivered in full by Subscribe, Instances and an SDK watch, and closing their session removes all of them in one revision', async () => {
     const service = 'many';
-    // The member caches the services of earlier tests for a while, each with a watch.
-    const cachedWatches = harness.member.service.status().watches;
+    // The member caches this service and those of earlier tests for a while, each with a watch.
+    const cachedWatches = harness.member.service.status().watches + 1;
     const stream = harness.stream();
     // Use the maximum session timeout, because the test sends no heartbeats. If the session
     // expired, its instances could stay listed as possibly alive instead of being removed.

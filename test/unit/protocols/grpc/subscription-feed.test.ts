@@ -5,13 +5,14 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { CATALOG_CACHE_CHANGES_MAX, RETAINED_INSTANCES_MAX } from '../../../../src/api/limits.js';
+import { translateEvents } from '../../../../src/catalog/instance-changes.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
-import type { EventType, TreeEvent } from '../../../../src/model/event.js';
+import type { EventBatch, EventType, TreeEvent } from '../../../../src/model/event.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
-import type { Delivery } from '../../../../src/server/member-api.js';
 import { FeedReader } from '../../../support/feed-reader.js';
 import { spec } from '../../../support/instance.js';
 
@@ -44,19 +45,9 @@ class FakeService {
     else this.nodes.set(path, { path, data, stat });
     return { type, path, revision, ordinal: 0, stat, data, cause: 'client', aclId: 0 };
   }
-
-  snapshot(resync = false): Delivery {
-    const revision = asRevision(this.revision);
-    const flags = { complete: true, resync, isEpochChanged: false, restarted: false };
-    return { type: 'snapshot', watch: 1, nodes: [...this.nodes.values()], revision, ...flags };
-  }
 }
 
-const toEventsDelivery = (event: TreeEvent): Delivery => ({
-  type: 'events',
-  watch: 1,
-  batch: { revision: event.revision, events: [event] },
-});
+const toBatch = (event: TreeEvent): EventBatch => ({ revision: event.revision, events: [event] });
 
 /** A subscriber that applies the messages it receives and asserts that they are consistent. */
 class CheckingSubscriber extends FeedReader {
@@ -65,8 +56,12 @@ class CheckingSubscriber extends FeedReader {
   readonly #zone: string;
 
   constructor(zone = '') {
-    super(PATH, zone === '' ? undefined : { zone }, (message) => this.#applyMessage(message));
+    super('s', zone === '' ? undefined : { zone }, (message) => this.#applyMessage(message));
     this.#zone = zone;
+  }
+
+  loadFrom({ nodes, revision }: FakeService): this {
+    return this.load([...nodes.values()], revision);
   }
 
   #applyMessage(message: SubscribeResponse): void {
@@ -107,91 +102,73 @@ const step = fc.record({
 });
 
 describe('a subscriber of any speed', () => {
-  it('the changes that a subscriber receives add up to the current instance list, with and without a filter', () => {
+  it('the changes that a subscriber receives add up to the current instance list, with and without a filter', async () => {
     const zones = fc.constantFrom('', 'even');
-    fc.assert(
-      fc.property(zones, fc.array(step, { maxLength: 60 }), (zone, steps) => {
+    await fc.assert(
+      fc.asyncProperty(zones, fc.array(step, { maxLength: 60 }), async (zone, steps) => {
         const service = new FakeService();
-        const reader = new CheckingSubscriber(zone);
         service.change('a', 'change');
-        reader.deliver(service.snapshot(), true);
+        const reader = await new CheckingSubscriber(zone).loadFrom(service).open();
         for (const { id, action, hasCapacity, pulls, snapshot } of steps) {
           const event = service.change(id, action);
-          reader.deliver(snapshot ? service.snapshot(true) : toEventsDelivery(event), hasCapacity);
+          if (snapshot) reader.loadFrom(service);
+          else reader.apply(toBatch(event), hasCapacity);
           reader.pull(pulls);
-          expect(reader.feed.size).toBeLessThanOrEqual(4 * 4);
+          expect(reader.retainedLists.total).toBeLessThanOrEqual(4);
         }
         reader.pull();
         expect(reader.createRevisionById).toEqual(getExpectedInstances(service, zone));
-        expect(reader.feed.size).toBe(0);
+        expect(reader.retainedLists.total).toBe(0);
       }),
       { numRuns: 300 },
     );
   });
 
-  it('a subscriber that keeps up receives every change without coalescing', () => {
+  it('a subscriber that keeps up receives every change without coalescing', async () => {
     const service = new FakeService();
-    const reader = new CheckingSubscriber();
-    reader.deliver(service.snapshot(), true);
-    reader.pull();
-    for (let i = 0; i < 10; i++)
-      reader.deliver(toEventsDelivery(service.change('a', 'change')), true);
+    const reader = await new CheckingSubscriber().loadFrom(service).open();
+    service.revision = 1;
+    for (let i = 0; i < 10; i++) reader.apply(toBatch(service.change('a', 'change')));
     const changes = reader.messages.flatMap((message) => message.changes ?? []);
     expect(changes.map(({ revision, coalesced }) => [revision, coalesced])).toEqual(
-      Array.from({ length: 10 }, (_, i) => [i + 1, false]),
+      Array.from({ length: 10 }, (_, i) => [i + 2, false]),
     );
   });
 });
 
 describe('a filtered subscriber that resumes from a revision', () => {
-  /**
-   * Returns the changes that a subscriber filtering on zone "even" receives for one instance. Each
-   * update moves the instance between the zones "odd" and "even".
-   */
-  function collectChanges(
-    actions: readonly ('change' | 'leave')[],
-    resumeIndex: number,
-  ): [number, string][] {
+  async function resume(missedCount: number) {
     const service = new FakeService();
-    const received: [number, string][] = [];
-    const reader = new FeedReader(PATH, { zone: 'even' }, ({ changes }) => {
-      for (const { type, reason } of changes!.changes) received.push([type, reason]);
-    });
-    for (const [i, action] of actions.entries()) {
-      const delivery = toEventsDelivery(service.change('a', action));
-      if (i >= resumeIndex) reader.deliver(delivery);
-    }
-    return received;
+    for (const id of ['odd', 'even']) service.change(id, 'change');
+    const missed = Array.from({ length: missedCount }, () => service.change('odd', 'change'));
+    const reader = new CheckingSubscriber('even').loadFrom(service);
+    reader.createRevisionById.set('even', 2);
+    await reader.open({ revision: 2, missed: translateEvents(missed) });
+    return { service, reader };
   }
 
-  it('a resumed subscriber gets one leave for an instance that does not match its filter, and a join when it matches', () => {
-    const actions = ['change', 'change', 'change', 'change'] as const;
-    expect(collectChanges(actions, 2)).toEqual([
-      [LEAVE, 'filtered'],
-      [JOIN, ''],
-    ]);
-    expect(collectChanges([...actions, 'leave', 'change', 'change', 'change'], 4)).toEqual([
-      [LEAVE, 'deregistered'],
-      [JOIN, ''],
-      [LEAVE, 'filtered'],
-      [JOIN, ''],
-    ]);
+  it('it gets a resync snapshot if it has missed a change', async () => {
+    const { reader } = await resume(1);
+    expect(reader.messages[0]!.snapshot).toMatchObject({ resync: true, epochChanged: false });
   });
 
-  it('a subscriber gets no event for an instance that registers without matching its filter', () => {
-    expect(collectChanges(['change', 'leave'], 0)).toEqual([]);
+  it('it otherwise continues with the instances that match its filter', async () => {
+    const { service, reader } = await resume(0);
+    for (const id of ['odd', 'even']) reader.apply(toBatch(service.change(id, 'leave')));
+    expect(reader.messages.map(({ kind }) => kind)).toEqual(['settings', 'changes']);
+    expect(reader.createRevisionById.size).toBe(0);
   });
 });
 
 describe('a slow subscriber', () => {
-  function setUpSlowSubscriber(): { service: FakeService; reader: CheckingSubscriber } {
+  async function setUpSlowSubscriber() {
     const service = new FakeService();
     service.change('old', 'change');
-    const reader = new CheckingSubscriber();
-    reader.deliver(service.snapshot(), true);
-    reader.pull();
+    const reader = await new CheckingSubscriber().loadFrom(service).open();
     reader.messages.length = 0;
-    return { service, reader };
+    const change = (id: string, action: 'change' | 'leave' = 'change') =>
+      reader.apply(toBatch(service.change(id, action)), false);
+    return { service, reader, change };
   }
 
   const getReceivedChanges = ({ messages }: CheckingSubscriber) =>
@@ -199,11 +176,10 @@ describe('a slow subscriber', () => {
       (changes?.changes ?? []).map(({ type, instance }) => [type, instance!.id]),
     );
 
-  it('many changes of one instance are coalesced into one for a slow subscriber, at the latest revision', () => {
-    const { service, reader } = setUpSlowSubscriber();
-    for (let i = 0; i < 1_000; i++)
-      reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
-    expect(reader.feed.size).toBe(1);
+  it('many changes of one instance are coalesced into one for a slow subscriber, at the latest revision', async () => {
+    const { service, reader, change } = await setUpSlowSubscriber();
+    for (let i = 0; i < 1_000; i++) change('old');
+    expect(reader.retainedLists.total).toBe(1);
     reader.pull();
     expect(getReceivedChanges(reader)).toEqual([[CHANGE, 'old']]);
     expect(reader.messages[0]!.changes).toMatchObject({
@@ -213,23 +189,22 @@ describe('a slow subscriber', () => {
     expect(reader.messages[0]!.changes!.changes[0]!.instance!.weight).toBe(service.revision);
   });
 
-  it('instances that join and leave before a slow subscriber reads are neither buffered nor reported', () => {
-    const { service, reader } = setUpSlowSubscriber();
+  it('instances that join and leave before a slow subscriber reads are neither buffered nor reported', async () => {
+    const { reader, change } = await setUpSlowSubscriber();
     for (let i = 0; i < 1_000; i++) {
-      reader.deliver(toEventsDelivery(service.change(`brief-${i}`, 'change')), false);
-      reader.deliver(toEventsDelivery(service.change(`brief-${i}`, 'leave')), false);
+      change(`brief-${i}`);
+      change(`brief-${i}`, 'leave');
     }
-    expect(reader.feed.size).toBe(0);
+    expect(reader.retainedLists.total).toBe(1);
     reader.pull();
     expect(getReceivedChanges(reader)).toEqual([]);
   });
 
-  it('a slow subscriber sees a re-registered ID as a leave and a join, and a new ID as one join', () => {
-    const { service, reader } = setUpSlowSubscriber();
-    reader.deliver(toEventsDelivery(service.change('old', 'leave')), false);
-    reader.deliver(toEventsDelivery(service.change('new', 'change')), false);
-    reader.deliver(toEventsDelivery(service.change('new', 'change')), false);
-    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
+  it('a slow subscriber sees a re-registered ID as a leave and a join, and a new ID as one join', async () => {
+    const { reader, change } = await setUpSlowSubscriber();
+    change('old', 'leave');
+    for (let i = 0; i < CATALOG_CACHE_CHANGES_MAX; i++) change('new');
+    change('old');
     reader.pull();
     expect(getReceivedChanges(reader)).toEqual([
       [LEAVE, 'old'],
@@ -238,39 +213,14 @@ describe('a slow subscriber', () => {
     ]);
   });
 
-  it('a slow subscriber gets no progress notification (bookmark or live message) while changes are still queued for it', () => {
-    const { service, reader } = setUpSlowSubscriber();
-    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
-    reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
-    reader.deliver({ type: 'bookmark', revision: asRevision(service.revision) }, false);
-    reader.deliver({ type: 'live', revision: asRevision(service.revision) }, false);
-    expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale']);
+  it('a subscriber whose list was dropped gets a resync snapshot, and no changes before it', async () => {
+    const { service, reader, change } = await setUpSlowSubscriber();
+    reader.retainedLists.retain(new Array(RETAINED_INSTANCES_MAX));
+    change('old');
+    expect(reader.retainedLists.total).toBe(RETAINED_INSTANCES_MAX);
+    change('new');
     reader.pull();
-    expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes', 'live']);
-    reader.deliver({ type: 'bookmark', revision: asRevision(service.revision) }, true);
-    expect(reader.messages.at(-1)?.bookmark).toBe(service.revision);
-  });
-
-  it('a queued "live" status message is dropped if the subscription becomes stale again before it is sent', () => {
-    const { service, reader } = setUpSlowSubscriber();
-    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
-    reader.deliver({ type: 'live', revision: asRevision(service.revision) }, false);
-    reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
-    reader.pull();
-    expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes']);
-  });
-
-  it('a subscriber whose backlog was dropped gets a resync snapshot, and no changes before it', () => {
-    const { service, reader } = setUpSlowSubscriber();
-    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
-    expect(reader.feed.dropPendingChanges()).toBe(true);
-    expect(reader.feed.dropPendingChanges()).toBe(false);
-    reader.deliver(toEventsDelivery(service.change('new', 'change')), true);
-    reader.pull();
-    expect([reader.messages, reader.feed.needsSnapshot]).toEqual([[], true]);
-    reader.deliver(service.snapshot(), true);
-    reader.deliver(toEventsDelivery(service.change('newer', 'change')), true);
-    reader.pull();
+    reader.apply(toBatch(service.change('newer', 'change')));
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['snapshot', 'settings', 'changes']);
     expect(reader.messages[0]!.snapshot!.resync).toBe(true);
     expect(reader.createRevisionById).toEqual(getExpectedInstances(service, ''));
@@ -289,13 +239,11 @@ describe('service settings in a subscription', () => {
     aclId: 0,
   });
 
-  it('service settings are sent after the snapshot and on every change, coalesced for a slow subscriber', () => {
-    const reader = new CheckingSubscriber();
-    reader.deliver(new FakeService().snapshot(), true);
-    reader.pull();
-    reader.deliver(toEventsDelivery(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
-    reader.deliver(toEventsDelivery(settingsEvent(6, 2, '{"policy":"random"}')), false);
-    reader.deliver(toEventsDelivery(settingsEvent(7, 3, '{"policy":"hash"}')), false);
+  it('service settings are sent after the snapshot and on every change, coalesced for a slow subscriber', async () => {
+    const reader = await new CheckingSubscriber().load([], 1).open();
+    reader.apply(toBatch(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
+    reader.apply(toBatch(settingsEvent(6, 2, '{"policy":"random"}')), false);
+    reader.apply(toBatch(settingsEvent(7, 3, '{"policy":"hash"}')), false);
     reader.pull();
     const received = reader.messages.flatMap(({ settings }) => settings ?? []);
     expect(received.map(({ policy, version, revision }) => [policy, version, revision])).toEqual([
@@ -305,15 +253,13 @@ describe('service settings in a subscription', () => {
     ]);
   });
 
-  it('a subscriber receives empty settings when the service is deleted', () => {
-    const reader = new CheckingSubscriber();
-    reader.deliver(toEventsDelivery(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
-    reader.deliver(
-      toEventsDelivery({ ...settingsEvent(8, 1, '{"policy":"p2c"}'), type: 'deleted' }),
-      true,
-    );
+  it('a subscriber receives empty settings when the service is deleted', async () => {
+    const reader = await new CheckingSubscriber().load([], 1).open();
+    reader.apply(toBatch(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
+    reader.apply(toBatch({ ...settingsEvent(8, 1, '{"policy":"p2c"}'), type: 'deleted' }), true);
     const received = reader.messages.flatMap(({ settings }) => settings ?? []);
     expect(received.map(({ policy, revision }) => [policy, revision])).toEqual([
+      ['', 0],
       ['p2c', 5],
       ['', 0],
     ]);
