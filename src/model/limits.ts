@@ -219,11 +219,6 @@ export const HTTP_BODIES_BYTES_MAX = 64 * 1024 * 1024;
  * than four levels.
  */
 export const HTTP_BODY_DEPTH_MAX = 16;
-/**
- * Maximum size of an export or import file in the web UI, because the browser holds several copies
- * in memory. Use the CLI for more.
- */
-export const UI_FILE_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum wait time of an HTTP long poll. Note that proxies time out after a minute by default. */
 export const HTTP_WAIT_MS_MAX = 600_000;
 /**

@@ -108,7 +108,7 @@ export function confirmSave({ path, text, base, onSaved }: SaveRequest): void {
 }
 
 /** Previews the replacement of a value: a diff for text, or only the sizes for binary data. */
-export function ReplacementPreview({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
+function ReplacementPreview({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
   const [oldText, newText] = [decodeUtf8(before), decodeUtf8(after)];
   if (oldText !== undefined && newText !== undefined)
     return <DiffView before={oldText} after={newText} />;

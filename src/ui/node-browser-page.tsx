@@ -5,7 +5,6 @@ import { describeSize } from '../format/units.js';
 import type { TreeView } from '../model/ui-views.js';
 import { Command, formatCommand } from './cli-command.js';
 import { ActionButton } from './confirm-dialog.js';
-import { ExportButton, ImportButton } from './import-export-buttons.js';
 import { Filter } from './list-filter.js';
 import { splitPath } from './node-actions.js';
 import { beginDraft, Editor, getDraft } from './node-editor.js';
@@ -30,11 +29,9 @@ export function TreePage() {
     <>
       <div class="head">
         <h1>{isRoot ? 'Tree' : <Breadcrumbs names={names} />}</h1>
-        {!isEmpty && (
+        {!isEmpty && view.frame.may.write && (
           <div class="right buttons">
-            {children.length > 0 && <ExportButton path={path} />}
-            {view.frame.may.write && isRoot && <ImportButton />}
-            {view.frame.may.write && <NewNodeForm path={path} />}
+            <NewNodeForm path={path} />
           </div>
         )}
       </div>
@@ -100,7 +97,6 @@ function EmptyTree({ view }: { readonly view: TreeView }) {
       />
       {view.frame.may.write && (
         <div class="buttons">
-          <ImportButton />
           <NewNodeForm path="/config" />
         </div>
       )}

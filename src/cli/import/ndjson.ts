@@ -12,7 +12,6 @@ import {
   validateVersion,
 } from '../../codec/command-field-codecs.js';
 import { count } from '../../format/units.js';
-import type { ExportedNode } from '../../model/export-format.js';
 import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../model/limits.js';
 import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.js';
 import { isWithin, ROOT, validatePath } from '../../model/path.js';
@@ -21,6 +20,7 @@ import { EXPORT_LINE_BYTES_MAX } from '../limits.js';
 import { describeAcl, parseAclEntry } from '../option-parsers.js';
 import { formatJson, note, printable } from '../output.js';
 import { toPayloadJson } from '../values/node-data.js';
+import type { ExportedNode } from './export-format.js';
 
 const LINE_FEED = 0x0a;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;

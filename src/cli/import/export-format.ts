@@ -1,6 +1,5 @@
 /**
  * The NDJSON format for nodes that `rollcall tree export` writes and `rollcall tree import` reads.
- * The web UI uses it too.
  */
 
 /** One line of a tree export. Only `path` is required. */
