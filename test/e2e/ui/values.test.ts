@@ -4,7 +4,6 @@
  */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { findAccessibilityViolations } from '../../support/browser.js';
 import { useUiFixture } from '../../support/ui-fixture.js';
 
 const uiFixture = useUiFixture();
