@@ -265,7 +265,7 @@ groups:
             the leader postpones expiry.
           hurts_users: "Yes: failed instances stay listed up to 30 seconds longer."
           act_now: "No: callers keep their instance lists, and eject failed instances on their own."
-          first_step: "Run `rollcall status --watch` to compare the load of the members."
+          first_step: "Run `rollcall status -o wide` to compare the clients of the members."
           runbook: docs/operations/runbook.md#rollcallmemberoverloaded
 
       - alert: RollcallNearLimit

@@ -46,7 +46,6 @@ const COMMAND_GROUPS: Readonly<
     why: async () => (await import('./commands/why.js')).addWhy,
     events: async () => (await import('./commands/events.js')).addEvents,
     doctor: async () => (await import('./commands/doctor/command.js')).addDoctor,
-    top: async () => (await import('./commands/status.js')).addTop,
   },
   'Register and call:': {
     register: async () => (await import('./commands/register/command.js')).addRegister,

@@ -3,7 +3,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Option } from 'commander';
 import type { Client, MemberStatusView, ServiceSummary } from '../../client/index.js';
 import {
   type ClusterStatus,
@@ -30,7 +29,7 @@ import { readClusterStatus, readUnhealthy } from '../cluster-status.js';
 import type { Command } from '../command-helpers.js';
 import { EXIT, Exit, Failure } from '../errors.js';
 import { toMemberJson, toServiceSummaryJson } from '../json-output.js';
-import { isDataFormat, type Output, parsePositiveDuration } from '../option-parsers.js';
+import { isDataFormat, type Output } from '../option-parsers.js';
 import {
   note,
   paint,
@@ -40,7 +39,6 @@ import {
   printObject,
   printTable,
 } from '../output.js';
-import { watchStatus } from '../status/live-view.js';
 import {
   describeUnhealthy,
   getMemberColumns,
@@ -51,8 +49,6 @@ import {
 interface StatusFlags {
   readonly output: Output;
   readonly wait?: true;
-  /** Refresh interval in milliseconds, or true for the default interval. */
-  readonly watch?: number | true;
   readonly timeout?: number;
 }
 
@@ -61,42 +57,15 @@ export function addStatus(program: Command): void {
     .child('status', 'show whether the cluster has a quorum and every member is healthy')
     .output('wide')
     .option('--wait', 'first wait until all members have caught up and one can safely be stopped')
-    .addOption(
-      new Option(
-        '--watch [interval]',
-        'refresh continuously, with load, callers and recent events (default: every 2s)',
-      )
-        .argParser(parsePositiveDuration)
-        .conflicts(['output', 'wait', 'timeout']),
-    )
     .timeout('5s; with --wait: never')
-    .clientAction((client, options: StatusFlags) =>
-      options.watch === undefined
-        ? runStatus(client, options)
-        : watchStatus(client, options.watch === true ? WATCH_INTERVAL_MS : options.watch),
-    )
+    .clientAction(runStatus)
     .examples([
       ['', 'quorum, failure tolerance and the health of each member'],
       ['-o wide', 'also show node, session and watch counts'],
-      ['--watch', 'live view with load, callers and events; q quits'],
-      ['--watch | cat', 'print that view once, as plain text'],
       ['>/dev/null || alert', 'exit code 3: no quorum; 1: a member does not follow the leader'],
       ['--wait && ssh r2 …', 'in a rolling upgrade, wait for r1 before r2'],
       ['-o json', 'one JSON object'],
     ]);
-}
-
-const WATCH_INTERVAL_MS = 2_000;
-
-/** Adds `rollcall top`, a hidden alias that keeps the old name of `status --watch` working. */
-export function addTop(program: Command): void {
-  program
-    .child('top', 'the same as `rollcall status --watch`', { hidden: true })
-    .duration('--interval <duration>', 'refresh interval', WATCH_INTERVAL_MS)
-    .clientAction((client, { interval }: { readonly interval: number }) =>
-      watchStatus(client, interval),
-    )
-    .examples([['rollcall status --watch', 'the current name of this command']]);
 }
 
 export async function runStatus(client: Client, flags: StatusFlags): Promise<void> {

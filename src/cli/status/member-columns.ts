@@ -1,4 +1,4 @@
-/** Table columns and formatting for members, shared by `status`, `status --watch` and `members`. */
+/** Table columns and formatting for members, shared by `status` and `members`. */
 import type { ServiceSummary } from '../../client/index.js';
 import {
   describeLag,

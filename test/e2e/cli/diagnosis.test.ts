@@ -1,20 +1,12 @@
-/**
- * Tests that an on-call operator can find out, using only the CLI, what changed, who is affected
- * and what is slow. Uses a real cluster that has lost many instances at once, also after its
- * members have restarted.
- */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { MAIN, TestCluster } from '../../support/cluster.js';
+import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const INSTANCES = 60;
 const SECRET = 'what-a-node-holds';
@@ -127,41 +119,6 @@ test(
     } finally {
       rmSync(dir, { recursive: true });
     }
-  },
-  TIMEOUT_MS,
-);
-
-test(
-  '`status --watch` prints the status once when stdout is not a terminal, and exits when q is pressed in a terminal',
-  async (context) => {
-    const { out, code } = await processes.run('status', '--watch', '500ms');
-    expect(code).toBe(0);
-    const topOutput = await processes.run('top', '--interval', '500ms');
-    const headline = (text: string) => normalizeOutput(text.split('\n')[0], { n: /\d+/g });
-    expect(headline(out)).toMatchInlineSnapshot(
-      `"leader r<n>, term <n>; survives <n> member failure   <n>:<n>:<n>"`,
-    );
-    expect(headline(topOutput.out)).toBe(headline(out));
-    expect(
-      normalizeOutput(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
-    ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
-    const hasScriptCommand = spawnSync('script', ['--version']).status === 0;
-    skipIfMissing(
-      context,
-      hasScriptCommand
-        ? undefined
-        : 'the `script` command is needed for a pseudo-terminal: apt install bsdutils',
-    );
-    const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;
-    const terminal = spawn('script', ['-qec', command, '/dev/null']);
-    let screenOutput = '';
-    terminal.stdout.on('data', (text) => {
-      const isFirst = !screenOutput.includes('callers');
-      screenOutput += text;
-      if (isFirst && screenOutput.includes('callers')) terminal.stdin.write('q');
-    });
-    expect(await once(terminal, 'close')).toEqual([0, null]);
-    expect(screenOutput.trimEnd().endsWith('\x1b[?1049l')).toBe(true);
   },
   TIMEOUT_MS,
 );
