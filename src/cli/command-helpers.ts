@@ -33,8 +33,7 @@ export interface Flags {
   readonly reason?: string;
   readonly dryRun?: true;
   readonly recursive?: true;
-  /** The value of `--if-version`. */
-  readonly version?: number;
+  readonly ifVersion?: number;
 }
 
 export function resolveEndpoints(command: Command): readonly string[] {
@@ -206,25 +205,9 @@ export class Command extends PlainCommand {
     return this.timeout().clientAction(run);
   }
 
-  /**
-   * Adds a renamed option and keeps its old flags as a hidden alias for one release. Both set the
-   * property of the old name.
-   */
-  renamed(option: Option, oldFlags: string): this {
-    const { parseArg, argChoices } = option;
-    const legacyOption = Object.assign(new Option(oldFlags), {
-      parseArg,
-      argChoices,
-      hidden: true,
-    });
-    option.attributeName = () => legacyOption.attributeName();
-    return this.addOption(option).addOption(legacyOption);
-  }
-
-  /** Adds `--if-version` for compare-and-set. Its value is stored in the `version` property. */
+  /** Adds `--if-version` for compare-and-set. */
   ifVersion(description: string): this {
-    const option = new Option('--if-version <n>', description).argParser(parseVersion);
-    return this.renamed(option, '--version <n>');
+    return this.option('--if-version <n>', description, parseVersion);
   }
 
   /**

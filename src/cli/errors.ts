@@ -116,7 +116,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
     'list endpoints of only one cluster in --endpoints; run `rollcall status` with each endpoint to see its cluster',
   NEWER_VERSION: 'upgrade the members that run an older build: `rollcall status` lists them',
   OLDER_VERSION:
-    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' +
+    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall tree export /`; then start this ' +
     'build on an empty data directory and run `rollcall tree import`',
   WRONG_MEMBER: 'give each member a data directory of its own with --data-dir',
   REMOVED: 'empty its data directory and start it with --join',

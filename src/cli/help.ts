@@ -187,21 +187,6 @@ export function getCommandPath(command: Command): string {
     : `${getCommandPath(command.parent)} ${command.name()}`;
 }
 
-/**
- * Old command names and their replacements. They still work, unlisted, because scripts and runbooks
- * use them.
- */
-const LEGACY_ALIASES: Readonly<Record<string, readonly string[]>> = {
-  audit: ['events', 'audit'],
-  callers: ['services', 'callers'],
-  demo: ['dev', '--demo'],
-  export: ['tree', 'export'],
-  import: ['tree', 'import'],
-  member: ['members'],
-  service: ['services'],
-  session: ['sessions'],
-  slow: ['events', 'slow'],
-};
 /** The global options that take a value and may precede the command name. */
 const GLOBAL_OPTIONS_WITH_VALUE = new Set([
   '--endpoints',
@@ -212,19 +197,6 @@ const GLOBAL_OPTIONS_WITH_VALUE = new Set([
   '--token-file',
   '--namespace',
 ]);
-
-/**
- * Replaces a legacy command name in `args` (which excludes the program name). Call it before
- * parsing, so that options and help are those of the current command.
- */
-export function expandLegacyAliases(args: readonly string[]): string[] {
-  const commandIndex = findCommandIndex(args);
-  const name = args[commandIndex] ?? '';
-  const replacement = Object.hasOwn(LEGACY_ALIASES, name) ? LEGACY_ALIASES[name]! : [name];
-  return commandIndex < 0
-    ? [...args]
-    : [...args.slice(0, commandIndex), ...replacement, ...args.slice(commandIndex + 1)];
-}
 
 /** Returns the index of the command name in `args`, or -1 if there is none. */
 export function findCommandIndex(args: readonly string[]): number {

@@ -6,19 +6,13 @@ import { CommanderError } from 'commander';
 import { resolveEndpoints } from './command-helpers.js';
 import { describeFailure, EXIT, Exit } from './errors.js';
 import { exitWithSignal, keepIgnoringHangup } from './exec/signals.js';
-import {
-  ALL_FLAG,
-  expandLegacyAliases,
-  hasHelpFlag,
-  normalizeHelpCommand,
-  validateHelpArgs,
-} from './help.js';
+import { ALL_FLAG, hasHelpFlag, normalizeHelpCommand, validateHelpArgs } from './help.js';
 import { handleOutputErrors, printFailure } from './output.js';
 import { createProgram } from './program.js';
 
 handleOutputErrors();
 keepIgnoringHangup();
-const args = expandLegacyAliases(normalizeHelpCommand(process.argv.slice(2)));
+const args = normalizeHelpCommand(process.argv.slice(2));
 const program = await createProgram(args);
 try {
   const isHelp = hasHelpFlag(args);

@@ -123,8 +123,8 @@ export async function createProgram(
     program.commandsGroup(title);
     for (const register of registrars) register(program);
   }
-  // Compare-and-set commands have their own `--version` option, so the global `--version` applies
-  // only before the command name.
+  // The global `--version` applies only before the command name. After it, it is probably a mistake
+  // for `--if-version`, and must not succeed without running the command.
   if (commandIndex < 0 || args.lastIndexOf('--version') <= commandIndex) program.version(VERSION);
   addHelpHint(program);
   program.examples([

@@ -12,7 +12,7 @@ import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
 import type { Command } from '../command-helpers.js';
-import { expandLegacyAliases, getOptions } from '../help.js';
+import { getOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
 import { takeFirst } from '../paginated-listing.js';
@@ -52,8 +52,7 @@ export function addCompletion(program: Command): void {
 }
 
 async function complete(program: Command, words: readonly string[]): Promise<void> {
-  const precedingWords = expandLegacyAliases(words.slice(0, -1));
-  const completion = resolveCompletion(program, [...precedingWords, ...words.slice(-1)]);
+  const completion = resolveCompletion(program, words);
   if (completion.useShellDefault) printLine(FILES_MARKER);
   const liveCandidates = completion.live === undefined ? [] : await fetchLiveCandidates(completion);
   printCandidates(completion, [...completion.candidates, ...liveCandidates]);

@@ -195,7 +195,8 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
     printDifference(currentService, applySettingsFlags(currentService.settings, options), true);
   else {
     const change = (settings: Settings): Settings => applySettingsFlags(settings, options);
-    const changeResult = await changeSettings(client, currentService, { ...options, change });
+    const update = { change, reason: options.reason, version: options.ifVersion };
+    const changeResult = await changeSettings(client, currentService, update);
     printDifference(
       { ...currentService, settings: changeResult.before },
       changeResult.after,

@@ -18,7 +18,7 @@ const TIMEOUT_MS_DEFAULT = 30_000;
 
 interface WaitFlags {
   readonly min?: number;
-  readonly for: 'up' | 'gone';
+  readonly until: 'up' | 'gone';
   readonly id?: string;
   readonly timeout: number;
 }
@@ -30,11 +30,10 @@ export function addWait(program: Command): void {
     .option('--min <n>', 'number of UP instances to wait for; default: 1', parsePositiveInteger)
     .option('--id <id>', 'wait for this instance', parseName)
     .duration('--timeout <duration>', 'maximum time to wait', TIMEOUT_MS_DEFAULT)
-    .renamed(
+    .addOption(
       new Option('--until <what>', 'condition: up, or gone (no longer registered)')
         .choices(['up', 'gone'])
         .default('up'),
-      '--for <what>',
     )
     .action((service: string, flags: WaitFlags) => runWait(command, service, flags))
     .examples([
@@ -62,7 +61,7 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
   });
 }
 
-function parseGoal({ min, for: condition, id }: WaitFlags): WaitGoal {
+function parseGoal({ min, until: condition, id }: WaitFlags): WaitGoal {
   if (min !== undefined && (condition === 'gone' || id !== undefined)) {
     const conflictingFlag = condition === 'gone' ? '--until gone' : '--id';
     throw new UsageError(`--min and ${conflictingFlag} cannot be combined`, 'omit one of them');

@@ -142,7 +142,7 @@ describe('callers', () => {
       out: expect.stringMatching(/^\d+ \/path\?q=1$/),
     });
     expect((await processes.run('call', 'api', '/missing')).code).toBe(1);
-    const waitForGone = processes.start('wait', 'api', '--for', 'gone', '--timeout', '10s');
+    const waitForGone = processes.start('wait', 'api', '--until', 'gone', '--timeout', '10s');
     await waitForGone.until(({ err }) => (err.includes('1 still registered') ? true : undefined));
     registrar.kill('SIGTERM');
     await registrar.ended;
@@ -179,7 +179,7 @@ describe('waiting for and looking up instances', () => {
     expect((await processes.run(...registerArgs)).code).toBe(0);
     const waitArgs = ['wait', 'store', '--id', 'one', '--timeout', '2s'];
     expect((await processes.run(...waitArgs)).code).toBe(0);
-    const timedOutWait = await processes.run(...waitArgs, '--for', 'gone');
+    const timedOutWait = await processes.run(...waitArgs, '--until', 'gone');
     expect(timedOutWait).toMatchObject({
       code: 124,
       err: expect.stringMatching(/\bone\b.*\bUP\b/),
@@ -189,7 +189,7 @@ describe('waiting for and looking up instances', () => {
       'store',
       '--id',
       'two',
-      '--for',
+      '--until',
       'gone',
       '--timeout',
       '10s',

@@ -361,7 +361,7 @@ describe('services and sessions', () => {
       'web',
       '--policy',
       'p2c',
-      '--version',
+      '--if-version',
       '999',
     );
     expect(code).toBe(1);

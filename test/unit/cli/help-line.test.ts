@@ -38,7 +38,7 @@ describe('help requests', () => {
     'call web -X POST --help',
     'watch web --exec -- ls --what --help',
     'drain web/a web/b web/c --help',
-    'tree set /a b --version 3 --help',
+    'tree set /a b --if-version 3 --help',
     'members -o json --help',
     'events --since 1h --help',
   ])('accepts the help request `%s`', (line) => {

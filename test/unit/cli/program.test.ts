@@ -88,7 +88,11 @@ it.each([
   [['watch', 'web', '--each'], 'UsageError', 'nothing to run'],
   [['watch', 'web', '--exec', 'true', '-o', 'json'], 'UsageError', '--exec conflicts with -o'],
   [['watch', 'web', '--webhook', 'h:80'], 'commander.invalidArgument', 'no URL'],
-  [['wait', 'web', '--min', '2', '--for', 'gone'], 'UsageError', '--min conflicts with --for gone'],
+  [
+    ['wait', 'web', '--min', '2', '--until', 'gone'],
+    'UsageError',
+    '--min conflicts with --until gone',
+  ],
   [['wait', 'web', '--min', '2', '--id', 'a'], 'UsageError', '--min conflicts with --id'],
   [['completion', 'tcsh'], 'commander.invalidArgument', 'no such shell'],
   [['register', 'web', '--port', 'auto'], 'UsageError', 'no command to receive the port'],
@@ -113,12 +117,12 @@ it.each([
   [['members', 'remov', 'r2', '--dry-run'], 'UsageError', 'unknown subcommand with an option'],
   [['members', 'list', 'r2'], 'commander.excessArguments', 'takes no member name'],
   [['tree', 'ls', 'config'], 'commander.invalidArgument', 'no path'],
-  [['tree', 'rm', '/a', '-r', '--version', '1'], 'UsageError', '--version conflicts with -r'],
-  [['tree', 'set', '/a', 'x', '--version', 'y'], 'commander.invalidArgument', 'no version'],
+  [['tree', 'rm', '/a', '-r', '--if-version', '1'], 'UsageError', '--if-version conflicts with -r'],
+  [['tree', 'set', '/a', 'x', '--if-version', 'y'], 'commander.invalidArgument', 'no version'],
   [
-    ['tree', 'set', '/a', 'x', '--version', '1', '--create'],
+    ['tree', 'set', '/a', 'x', '--if-version', '1', '--create'],
     'commander.conflictingOption',
-    '--version conflicts with --create',
+    '--if-version conflicts with --create',
   ],
   [
     ['tree', 'create', '/a', '--ttl', '1s', '--container'],
@@ -137,10 +141,10 @@ it.each([
   expect(await getErrorCode(...args)).toBe(code);
 });
 
-it("`rollcall --version` prints the CLI version, while --version after a subcommand is that subcommand's own option", async () => {
+it('`rollcall --version` prints the CLI version, while --version after a subcommand is an error', async () => {
   expect(await getErrorCode('--version')).toBe('commander.version');
-  expect(await getErrorCode('tree', 'set', '/a', 'x', '--version', 'y')).not.toBe(
-    'commander.version',
+  expect(await getErrorCode('tree', 'set', '/a', 'x', '--version', 'y')).toBe(
+    'commander.unknownOption',
   );
 });
 

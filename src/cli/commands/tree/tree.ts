@@ -230,7 +230,7 @@ function addAcl(group: Command): void {
 }
 
 async function runAcl(client: Client, path: string, options: AclOptions): Promise<void> {
-  const { set, version, output } = options;
+  const { set, ifVersion: version, output } = options;
   await withPathHint(client, path, async () => {
     if (set !== undefined) {
       const { stat, revision } = await client.setAcl(path, set, { version });

@@ -70,7 +70,7 @@ export function addSet(group: Command): void {
     .argument('<data>', 'text, - for standard input, or @FILE')
     .addOption(
       new Option('--create', 'create the node, and its parents, if it does not exist').conflicts(
-        'version',
+        'ifVersion',
       ),
     )
     .option('--reason <text>', 'shown by `rollcall tree history`')
@@ -80,7 +80,7 @@ export function addSet(group: Command): void {
       const { version, revision } = options.create
         ? await setOrCreate(client, path, { bytes, auditInfo: audit })
         : await withPathHint(client, path, () =>
-            setData(client, path, { bytes, auditInfo: audit, version: options.version }),
+            setData(client, path, { bytes, auditInfo: audit, version: options.ifVersion }),
           );
       printText(`${path} version ${version}, revision ${revision}`);
     })
@@ -311,7 +311,7 @@ export function addRm(group: Command): void {
 }
 
 async function runRm(client: api.Client, path: string, options: Flags): Promise<void> {
-  const { recursive, version, dryRun } = options;
+  const { recursive, ifVersion: version, dryRun } = options;
   if (recursive && version !== undefined) {
     throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');
   }
@@ -361,7 +361,10 @@ async function previewRemoval(client: api.Client, path: string, options: Flags):
   }
 }
 
-function checkRemovable({ path, stat }: api.TreeNode, { recursive, version }: Flags): void {
+function checkRemovable(
+  { path, stat }: api.TreeNode,
+  { recursive, ifVersion: version }: Flags,
+): void {
   if (version !== undefined && version !== stat.version) {
     const message = `the removal would be rejected: ${path} has version ${stat.version}`;
     throw new Failure(message, 'another client changed it: read it again before you retry');

@@ -70,15 +70,15 @@ describe('tree commands: node data', () => {
 
   it('tree set and tree rm with --version fail unless the node has that version', async () => {
     await outputLines('create', '/counter', '0');
-    const set = await outputLines('set', '/counter', '1', '--version', '0');
+    const set = await outputLines('set', '/counter', '1', '--if-version', '0');
     expect(normalizeOutput(set.join('\n'))).toMatchInlineSnapshot(
       `"/counter version 1, revision <revision>"`,
     );
-    const { code, err } = await runTree('set', '/counter', '2', '--version', '0');
+    const { code, err } = await runTree('set', '/counter', '2', '--if-version', '0');
     expect(code).toBe(1);
     expect(err).toContain('BAD_VERSION');
-    expect((await runTree('rm', '/counter', '--version', '0', '--dry-run')).code).toBe(1);
-    await outputLines('rm', '/counter', '--version', '1');
+    expect((await runTree('rm', '/counter', '--if-version', '0', '--dry-run')).code).toBe(1);
+    await outputLines('rm', '/counter', '--if-version', '1');
   });
 });
 
@@ -335,7 +335,7 @@ describe('tree commands: quotas and ACLs', () => {
       '/closed',
       '--set',
       'world:anyone:cdrwa',
-      '--version',
+      '--if-version',
       '0',
     );
     expect(normalizeOutput(set[0])).toMatchInlineSnapshot(

@@ -53,7 +53,7 @@ it.each([
 it.each([
   ['instances -o ', ['table', 'wide', 'name', 'json', 'yaml']],
   ['completion ', ['bash', 'zsh', 'fish']],
-  ['wait web --for ', ['up', 'gone']],
+  ['wait web --until ', ['up', 'gone']],
   [
     'services set web --policy ',
     ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash', 'rendezvous'],
