@@ -275,8 +275,7 @@ export const CALL_COUNTS_SHARED_MAX = 256;
 export const MEMBERSHIP_REQUESTS_MAX = 64;
 /**
  * Maximum number of client requests that a member forwards to other members concurrently, shared
- * fairly among clients. A CLI command sends a few to each member, and each request uses its own
- * connection.
+ * fairly among clients. A CLI command sends a few to each member.
  */
 export const FORWARDED_REQUESTS_MAX = 64;
 /**

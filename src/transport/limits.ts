@@ -12,10 +12,10 @@ export const PEER_CONNECTIONS_MAX = 128;
  */
 export const PEER_AUTH_TIMEOUT_MS = 5_000;
 /**
- * Maximum number of open streams per peer connection. Peer links, state transfers and bootstrap
- * each use their own connection.
+ * Maximum number of open streams per peer connection. Forwarded client requests share one
+ * connection, and all `FORWARDED_REQUESTS_MAX` of them fit, so that none waits for another.
  */
-export const PEER_STREAMS_MAX = 8;
+export const PEER_STREAMS_MAX = 64;
 /**
  * Maximum size of an RPC request on the peer port. A bootstrap request lists all initial members.
  * Responses may be larger, but only members send them.

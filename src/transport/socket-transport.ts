@@ -25,16 +25,17 @@ import {
   type ClusterInfo,
   probeMember,
 } from './bootstrap.js';
+import { ForwardingChannel } from './grpc/forwarding-channel.js';
 import {
   type BootstrapMessage,
   type FetchCall,
   type ForwardResponseMessage,
   fetchChunks,
-  forwardToPeer,
   fromEpochMessage,
   handleForwardedRequest,
   type JoinResponseMessage,
   serveChunks,
+  toEpochMessage,
 } from './grpc/peer-service.js';
 import { handleJoinRequest } from './joining.js';
 import { rejectConnection } from './link/connection.js';
@@ -117,6 +118,7 @@ export class SocketTransport implements Transport {
   readonly #options: SocketTransportOptions;
   readonly #authenticator: PeerAuthenticator;
   readonly #links = new Map<MemberId, PeerLink>();
+  readonly #forwardingChannels = new Map<MemberId, ForwardingChannel>();
   /** The most recent inbound link of each peer. */
   readonly #inbound = new Map<MemberId, InboundLink>();
   readonly #streams = new Set<InboundLink>();
@@ -311,11 +313,11 @@ export class SocketTransport implements Transport {
     forwardedRequest: ForwardedRequest,
     timeoutMs: number,
   ): Promise<Uint8Array> {
-    return forwardToPeer(forwardedRequest, {
-      ...this.#getRoute(member),
-      authenticator: this.#authenticator,
-      timeoutMs,
-    });
+    const channel = this.#forwardingChannels.get(member);
+    if (channel === undefined)
+      throw new RollcallError('UNAVAILABLE', `no known address for member ${member}`);
+    const { clusterEpoch } = this.#getRoute(member);
+    return channel.forward({ ...toEpochMessage(clusterEpoch), ...forwardedRequest }, timeoutMs);
   }
 
   #getRoute(member: MemberId): {
@@ -342,6 +344,8 @@ export class SocketTransport implements Transport {
   #createLink(peer: ConfiguredMember): PeerLink {
     const { logger } = this.#options;
     const handler = this.#handler!;
+    const forwardingChannel = new ForwardingChannel(peer, this.#authenticator);
+    this.#forwardingChannels.set(peer.id, forwardingChannel);
     return new PeerLink({
       peer,
       hello: this.#hello(peer.id),
@@ -350,7 +354,11 @@ export class SocketTransport implements Transport {
       handler: {
         onHello: (hello) => this.#onPeerHello(peer, hello),
         messages: (from, messages) => this.#deliver(from, messages),
-        connected: (id) => handler.connected(id),
+        connected: (id) => {
+          // Whatever ended the previous link may have left the channel's connection hanging.
+          forwardingChannel.disconnect();
+          handler.connected(id);
+        },
         peerDown: (id) => handler.peerDown(id),
       },
     });
@@ -358,6 +366,8 @@ export class SocketTransport implements Transport {
 
   #dropLink(id: MemberId, link: PeerLink): Promise<void> {
     this.#links.delete(id);
+    this.#forwardingChannels.get(id)?.disconnect();
+    this.#forwardingChannels.delete(id);
     this.#closedLinkTraffic.set(id, addTraffic(link.traffic, this.#closedLinkTraffic.get(id)));
     return link.close();
   }

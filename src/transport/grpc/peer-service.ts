@@ -260,11 +260,16 @@ export async function callPeerOnce<Request, Response>(
   try {
     return await pendingResponse;
   } catch (cause) {
-    const reason = describeCallError(cause as ServiceError).replace(`${address} `, '');
-    throw new RollcallError('UNAVAILABLE', `${address}: ${reason}`, { cause });
+    throw toPeerCallError(address, cause as ServiceError);
   } finally {
     closeClient(client);
   }
+}
+
+/** Converts the error of a call to the peer at `address`. The code is always UNAVAILABLE. */
+export function toPeerCallError(address: string, cause: ServiceError): RollcallError {
+  const reason = describeCallError(cause).replace(`${address} `, '');
+  return new RollcallError('UNAVAILABLE', `${address}: ${reason}`, { cause });
 }
 
 function describeCallError({ code, details }: ServiceError): string {
@@ -289,46 +294,6 @@ export const isWrongCluster = (error: unknown): boolean =>
 function getGrpcStatus(error: unknown): status | undefined {
   const { cause } = error as RollcallError;
   return (cause as ServiceError | undefined)?.code;
-}
-
-interface ForwardOptions {
-  readonly peer: { readonly name: string; readonly peerAddress: string };
-  readonly clusterEpoch: ClusterEpoch;
-  readonly authenticator: PeerAuthenticator;
-  readonly timeoutMs: number;
-}
-
-/**
- * Forwards a client's request to the specific member that it is addressed to. The timeout also
- * covers name resolution, in case a DNS server does not respond.
- */
-export async function forwardToPeer(
-  forwardedRequest: ForwardedRequest,
-  options: ForwardOptions,
-): Promise<Uint8Array> {
-  const { peer, clusterEpoch, authenticator, timeoutMs } = options;
-  const request = { ...toEpochMessage(clusterEpoch), ...forwardedRequest };
-  const { name: expectedName, peerAddress: address } = peer;
-  const pendingResponse = callPeerOnce({
-    address,
-    expectedName,
-    method: PEER_SERVICE.Forward,
-    request,
-    timeoutMs,
-    authenticator,
-  });
-  let cancelTimeout = (): void => {};
-  const timeout = new Promise<never>((_, reject) => {
-    const text = `timed out after ${timeoutMs} ms`;
-    cancelTimeout = startResponseTimeout(timeoutMs, () =>
-      reject(new RollcallError('UNAVAILABLE', text)),
-    );
-  });
-  try {
-    return (await Promise.race([pendingResponse, timeout])).response;
-  } finally {
-    cancelTimeout();
-  }
 }
 
 /**

@@ -119,7 +119,8 @@ export class ViewDataSource {
     const message = method.requestDeserialize(method.requestSerialize(request)) as never;
     const response = await handle(message, this.#deps.member, {
       principal,
-      timeoutMs: MEMBER_TIMEOUT_MS,
+      // An operation that queries the other members waits half of its timeout for them.
+      timeoutMs: 2 * MEMBER_TIMEOUT_MS,
     });
     if (response instanceof RollcallError) return ignoreDenied(response);
     return toPlainMessage(
