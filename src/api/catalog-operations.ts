@@ -13,6 +13,7 @@ import type { RegisteredOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision } from '../model/id-types.js';
 import type { Instance, InstanceFilter, InstanceState } from '../model/instance.js';
+import { resolveNamespaceRoot } from '../model/namespace.js';
 import type { CreationOrder } from '../model/node.js';
 import { validateName } from '../model/path.js';
 import type { ServiceSettings } from '../model/settings.js';
@@ -23,6 +24,7 @@ import {
   toStateEnum,
 } from '../rpc/proto-conversions.js';
 import type { Service } from '../server/member-api.js';
+import type { Principal } from './member-fanout.js';
 import {
   createMemberNameLookup,
   expectOutcome,
@@ -73,8 +75,11 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
       ? request
       : { ...request, responseContext: message.instance };
   },
-  toResponse: (delivery, registration: wire.RegisterRequest, { readers }) => {
-    return { ...toStatResponse(delivery), drainWaitMs: getDrainWaitMs(registration, readers) };
+  toResponse: (delivery, registration: wire.RegisterRequest, { readers }, principal) => {
+    return {
+      ...toStatResponse(delivery),
+      drainWaitMs: getDrainWaitMs(registration, readers, principal),
+    };
   },
 };
 
@@ -96,8 +101,11 @@ const setMaintenance: Operation<wire.SetMaintenanceRequest, never>['toRequest'] 
 export function getDrainWaitMs(
   { service, state }: { readonly service: string; readonly state: number },
   readers: Service['readers'],
+  principal: Principal,
 ): number {
-  return state === toStateEnum('DRAINING') ? readers.waitMs(service) : 0;
+  return state === toStateEnum('DRAINING')
+    ? readers.waitMs(resolveNamespaceRoot(principal), service)
+    : 0;
 }
 
 /**
@@ -190,7 +198,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   GetService: readOperation(
     'service',
     ({ service }) => validateServiceName(service) ?? { type: 'service', service },
-    ({ service }, { service: name }, { readers }) => {
+    ({ service }, { service: name }, { readers }, principal) => {
       const {
         settings,
         version,
@@ -202,7 +210,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return {
         ...view,
         settings: toSettingsMessage(settings, { version, revision }),
-        drainWaitMs: readers.waitMs(name),
+        drainWaitMs: readers.waitMs(resolveNamespaceRoot(principal), name),
       };
     },
   ),

@@ -85,6 +85,7 @@ type WithLocalClient = (
 
 export class LocalClient implements CallSink {
   readonly #service: Service;
+  readonly #principal: Principal;
   readonly #attachment: Attachment;
   readonly #clock: Clock;
   readonly #deadlineMs: number;
@@ -104,6 +105,7 @@ export class LocalClient implements CallSink {
   /** A `timeoutMs` of 0 selects the default timeout. */
   constructor(context: CallContext, principal: Principal, timeoutMs: number) {
     this.#service = context.service;
+    this.#principal = principal;
     const waitMs = Math.min(timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX);
     this.#clock = context.deps;
     this.#deadlineMs = context.deps.nowMs() + waitMs;
@@ -148,6 +150,7 @@ export class LocalClient implements CallSink {
       delivery,
       request.responseContext as never,
       this.#service,
+      this.#principal,
     );
     if (response instanceof RollcallError) throw response;
     return response;

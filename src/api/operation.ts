@@ -22,6 +22,7 @@ import type {
   WriteRequest,
 } from '../server/member-api.js';
 import type { Query, QueryResult } from '../server/read-query-types.js';
+import type { Principal } from './member-fanout.js';
 
 export interface Operation<Message = never, Response = unknown> {
   readonly toRequest: RequestBuilder<Message>;
@@ -52,6 +53,7 @@ export type ResponseBuilder<Response> = (
   delivery: SuccessDelivery,
   responseContext: never,
   service: Service,
+  principal: Principal,
 ) => Outgoing<Response> | RollcallError;
 
 /**
@@ -127,6 +129,7 @@ export function readOperation<Type extends QueryResult['type'], Message extends 
     result: QueryResult & { readonly type: Type },
     message: Message,
     service: Service,
+    principal: Principal,
   ) => Outgoing<Response> | RollcallError,
   getPageCursor: (message: Message) => number = () => 0,
 ): Operation<Message, Response> {
@@ -140,10 +143,10 @@ export function readOperation<Type extends QueryResult['type'], Message extends 
             pageCursor: getPageCursor(message),
           });
     },
-    toResponse: (delivery, message: Message, service) => {
+    toResponse: (delivery, message: Message, service, principal) => {
       const response =
         validatePageCursor(getPageCursor(message), delivery) ??
-        toResponse(expectQueryResult(delivery, type), message, service);
+        toResponse(expectQueryResult(delivery, type), message, service, principal);
       if (response instanceof RollcallError) return response;
       return Object.assign(response as object, {
         revision: delivery.revision,

@@ -27,6 +27,7 @@ import type { Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import type { ExtensionSpec, ProtocolData } from '../model/instance-extension.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
+import { resolveNamespaceRoot } from '../model/namespace.js';
 import { validateName } from '../model/path.js';
 import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
@@ -143,7 +144,9 @@ export class TtlRegistrations {
     return {
       ...result,
       renewAfterMs: Math.floor(config.ttlMs / RENEWALS_PER_TTL),
-      drainWaitMs: isDraining ? readers.waitMs(config.spec.service) : 0,
+      drainWaitMs: isDraining
+        ? readers.waitMs(resolveNamespaceRoot(caller.principal), config.spec.service)
+        : 0,
     };
   }
 

@@ -257,7 +257,7 @@ export interface CallCount {
  * adapters.
  */
 export interface PollerDelay {
-  /** The polled service. An empty name stands for all services that are not listed. */
+  /** The polled service's qualified name. An empty name covers all services of its namespace. */
   readonly service: string;
   /** The time after which the slowest polling client has seen a change, in milliseconds. */
   readonly needsMs: number;

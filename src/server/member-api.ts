@@ -115,15 +115,15 @@ export interface ManagedInstanceObserver {
 /** Tracks clients that poll services, and therefore see changes only after a delay. */
 export interface PollerTracker {
   /**
-   * Records that a client polled the service. `needsMs` is how long that client will take to notice
-   * a change made now.
+   * Records that a client polled the service in the namespace with this root. An empty name stands
+   * for all of its services. `needsMs` is how long that client will take to notice a change made now.
    */
-  recordPoll(service: string, needsMs: number): void;
+  recordPoll(root: string, service: string, needsMs: number): void;
   /**
    * Returns how long a server of the service should wait between starting to drain and
    * deregistering.
    */
-  waitMs(service: string): number;
+  waitMs(root: string, service: string): number;
 }
 
 /** Serves a client request about this member and returns the encoded response. */

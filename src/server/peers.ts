@@ -3,6 +3,7 @@
  * ranks them as candidates for a leadership transfer.
  */
 
+import { groupBy } from '../lib/collections/group-by.js';
 import type { Clock } from '../lib/environment.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import {
@@ -14,6 +15,7 @@ import {
   type Term,
 } from '../model/id-types.js';
 import { DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
+import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
 import type {
   MemberStatus,
   PeerMessage,
@@ -372,7 +374,8 @@ export class SlowReaders implements PollerTracker {
     this.#peers = peers;
   }
 
-  recordPoll(service: string, neededMs: number): void {
+  recordPoll(root: string, name: string, neededMs: number): void {
+    const service = qualifyName(root, name);
     const needsMs = Math.ceil(neededMs);
     if (needsMs <= DRAIN_WAIT_MS_MIN) return;
     const slowestPoller = this.#slowest.get(service);
@@ -387,7 +390,7 @@ export class SlowReaders implements PollerTracker {
 
   /**
    * Returns the polling delays to send in this member's status message: one entry for each service
-   * with the slowest polling clients, plus one entry with an empty name that covers all other
+   * with the slowest polling clients, plus one entry for each namespace that covers its other
    * services.
    */
   toStatusEntries(): readonly PollerDelay[] {
@@ -396,20 +399,23 @@ export class SlowReaders implements PollerTracker {
     if (this.#slowest.size === 0) return NO_SLOW_READERS;
     const pollerDelays = [...this.#slowest].map(([service, { needsMs }]) => ({ service, needsMs }));
     pollerDelays.sort((a, b) => b.needsMs - a.needsMs);
-    const firstOmitted = pollerDelays[POLLED_SERVICES_REPORTED_MAX];
-    return firstOmitted === undefined
-      ? pollerDelays
-      : [...pollerDelays.slice(0, POLLED_SERVICES_REPORTED_MAX), { ...firstOmitted, service: '' }];
+    const omitted = pollerDelays.splice(POLLED_SERVICES_REPORTED_MAX);
+    for (const [root, [slowest]] of groupBy(omitted, ({ service }) =>
+      extractNamespaceRoot(service),
+    ))
+      pollerDelays.push({ ...slowest!, service: qualifyName(root, '') });
+    return pollerDelays;
   }
 
-  waitMs(service: string): number {
+  waitMs(root: string, name: string): number {
+    const [service, allServices] = [qualifyName(root, name), qualifyName(root, '')];
     let needsMs = DRAIN_WAIT_MS_MIN;
     const peerPollerDelays = [...this.#peers.statuses.values()].map(
       ({ status }) => status.slowReaders,
     );
     for (const readers of [this.toStatusEntries(), ...peerPollerDelays])
       for (const reader of readers)
-        if (reader.service === service || reader.service === '')
+        if (reader.service === service || reader.service === allServices)
           needsMs = Math.max(needsMs, reader.needsMs);
     return Math.min(needsMs, DRAIN_WAIT_MS_MAX);
   }

@@ -276,7 +276,7 @@ export class CatalogCache implements CatalogReader<Principal> {
     const sinceMs = materializer.recordPoll(reader.identities.join(' '));
     const isCaller = reader.identities[0] !== LOCAL_MEMBER_IDENTITY;
     if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS)
-      this.#context.service.readers.recordPoll(service, sinceMs);
+      this.#context.service.readers.recordPoll(resolveNamespaceRoot(reader), service, sinceMs);
   }
 
   #createAuthorizer(service: string, reader: Principal): ServiceAuthorizer {

@@ -7,6 +7,7 @@ import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter
 import type { TtlCaller, TtlSpec } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
 import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
+import { resolveNamespaceRoot } from '../../model/namespace.js';
 import { toStateEnum } from '../../rpc/proto-conversions.js';
 import { fromJson } from '../../rpc/proto-json.js';
 import {
@@ -50,12 +51,17 @@ function createResponse(format: Format, body: string | Buffer): CompatResponse {
 const ALL_SERVICES = '';
 
 async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
-  const catalog = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
+  const principal = { identities, namespace: deps.namespace };
+  const catalog = await deps.catalogCache.readAll(principal);
   // Every instance that a client has seen must get a tombstone when it is removed.
   await getTombstones(deps).refresh();
   // Record a fixed poll interval for Eureka clients, which determines how long draining instances
   // wait. The real interval cannot be measured when several clients share an address.
-  deps.service.readers.recordPoll(ALL_SERVICES, EUREKA_PROPAGATION_MS);
+  deps.service.readers.recordPoll(
+    resolveNamespaceRoot(principal),
+    ALL_SERVICES,
+    EUREKA_PROPAGATION_MS,
+  );
   return catalog;
 }
 

@@ -4,6 +4,7 @@
  * encoder.
  */
 
+import type { Principal } from '../../api/member-fanout.js';
 import { expectOutcome, expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
 import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree-operations.js';
 import type * as wire from '../../gen/index.js';
@@ -151,9 +152,14 @@ export const FAST_TREE_OPERATIONS = {
   },
   Get: {
     ...TREE_OPERATIONS.Get,
-    toResponse: (delivery: SuccessDelivery, message: wire.GetRequest, service: Service) =>
+    toResponse: (
+      delivery: SuccessDelivery,
+      message: wire.GetRequest,
+      service: Service,
+      principal: Principal,
+    ) =>
       message.withProtocolData
-        ? TREE_OPERATIONS.Get.toResponse(delivery, message as never, service)
+        ? TREE_OPERATIONS.Get.toResponse(delivery, message as never, service, principal)
         : encodeMessage(
             writeGetResponse,
             expectQueryResult(delivery, 'node').node,

@@ -55,7 +55,14 @@ export function setState(context: GrpcContext) {
     context.streamRegistrations.setState(call.request, getPrincipal(call), (result) =>
       finish(
         typeof result === 'number'
-          ? { revision: result, drainWaitMs: getDrainWaitMs(call.request, context.service.readers) }
+          ? {
+              revision: result,
+              drainWaitMs: getDrainWaitMs(
+                call.request,
+                context.service.readers,
+                getPrincipal(call),
+              ),
+            }
           : result,
       ),
     );

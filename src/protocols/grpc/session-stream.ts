@@ -10,6 +10,7 @@ import {
   parseInstanceFilter,
   SESSION_REGISTRATION_OPERATIONS,
 } from '../../api/catalog-operations.js';
+import type { Principal } from '../../api/member-fanout.js';
 import {
   type CallerInfo,
   type FailureDelivery,
@@ -36,7 +37,7 @@ import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toWireMs } from '../../rpc/proto-conversions.js';
 import type { Delivery, Request, Service } from '../../server/member-api.js';
-import { getPeerAddress } from '../grpc-common/principal.js';
+import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
@@ -64,6 +65,7 @@ export class SessionStream extends AttachedCall {
   /** The instance filters of filtered watches, by watch ID. */
   readonly #watchFilters = new Map<number, SharedFilter>();
   readonly #frames = new StreamFrames();
+  readonly #principal: Principal;
   readonly #acks = new AckValidator();
   #operationsSinceRead = 0;
   #lastCompletedWrites = 0;
@@ -72,6 +74,7 @@ export class SessionStream extends AttachedCall {
     super(context, call, { ordered: true, followsMembers: true, protocol: 'sdk' });
     const sourceAddress = getPeerAddress(call);
     this.#sourceAddress = sourceAddress;
+    this.#principal = getPrincipal(call);
     this.#caller = {
       // Resolve the client's address lazily. It is needed only as a default session label or
       // instance address, which most sessions never use.
@@ -230,7 +233,13 @@ export class SessionStream extends AttachedCall {
     this.#pending.delete(delivery.id);
     this.#recordAttach(delivery);
     this.#recordWatchFilter(delivery, pendingOperation);
-    const code = addResponse(this.#frames, delivery, pendingOperation, this.context.service);
+    const code = addResponse(
+      this.#frames,
+      delivery,
+      pendingOperation,
+      this.context.service,
+      this.#principal,
+    );
     const { metrics } = this.context;
     const ms = now - pendingOperation.startedMs;
     const { name: method } = pendingOperation.operation;
@@ -458,6 +467,7 @@ function addResponse(
   delivery: SuccessDelivery | FailureDelivery,
   { operation, responseState, validationError }: ResponseContext,
   service: Service,
+  principal: Principal,
 ): string {
   if (validationError === undefined && addFastResponse(frames, delivery, responseState))
     return 'OK';
@@ -469,6 +479,7 @@ function addResponse(
     delivery as SuccessDelivery,
     responseState as never,
     service,
+    principal,
   );
   if (response instanceof RollcallError)
     return addError(frames, id, { error: response, position: 0 });

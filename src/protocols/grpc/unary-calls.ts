@@ -108,6 +108,7 @@ export interface UnaryCallerDeps extends CallContext {
 class UnaryCaller implements CallSink, CallerInfo {
   readonly #deps: UnaryCallerDeps;
   readonly #peer: string;
+  readonly #principal: Principal;
   readonly #attachment: Attachment;
   readonly #pending = new Map<number, PendingCall>();
   #lastId = 0;
@@ -125,6 +126,7 @@ class UnaryCaller implements CallSink, CallerInfo {
     const { address, sendBudget, ...principal } = options;
     this.#deps = deps;
     this.#peer = address;
+    this.#principal = principal;
     this.#sendBudget = sendBudget;
     this.#attachment = attachIsolated(deps, { ...principal, ordered: false }, this);
   }
@@ -226,7 +228,7 @@ class UnaryCaller implements CallSink, CallerInfo {
   /** Sends one response. A failure does not affect the other responses in the batch. */
   #respond(pendingCall: PendingCall, delivery: SuccessDelivery | FailureDelivery): string {
     try {
-      return sendResponse(pendingCall, delivery, this.#deps.service);
+      return sendResponse(pendingCall, delivery, this.#deps.service, this.#principal);
     } catch (error) {
       return fail(pendingCall.reply, this.#deps.onFault(error));
     }
@@ -252,6 +254,7 @@ function sendResponse(
   { operation, request, reply, call }: PendingCall,
   delivery: SuccessDelivery | FailureDelivery,
   service: Service,
+  principal: Principal,
 ): string {
   const rejection = getRejection(delivery);
   if (rejection !== undefined) return fail(reply, rejection.error, rejection.position);
@@ -262,6 +265,7 @@ function sendResponse(
     delivery as SuccessDelivery,
     request.responseContext as never,
     service,
+    principal,
   );
   if (response instanceof RollcallError) return fail(reply, response);
   reply(null, response);

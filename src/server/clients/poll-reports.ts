@@ -41,7 +41,7 @@ export class PollReports {
     if (polls.length > POLL_REPORT_ROWS_MAX || !limiter.tryAcquire(clock.nowMs())) return;
     for (const { service, intervalMs } of polls)
       if (intervalMs <= POLLER_IDLE_TIMEOUT_MS && this.#mayReport(connection, service))
-        readers.recordPoll(service, intervalMs);
+        readers.recordPoll(connection.binding.root, service, intervalMs);
   }
 
   /** The service must exist, so that the size of the catalog bounds the number of records. */

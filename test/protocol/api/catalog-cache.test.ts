@@ -203,7 +203,7 @@ test('the polling interval is measured per client, even when several clients pol
   const pollIntervals: number[] = [];
   let nowMs = 0;
   const readers = {
-    recordPoll: (_: string, ms: number) => pollIntervals.push(ms),
+    recordPoll: (_root: string, _service: string, ms: number) => pollIntervals.push(ms),
     waitMs: () => 0,
   };
   const instrumented = new Proxy(service, {

@@ -16,7 +16,9 @@ function createFixture() {
     state,
     clock: { nowMs: () => 0, wallMs: () => 0 },
     authorizer: { allows: () => true, isVisibleByAcl: () => true },
-    readers: { recordPoll: (service, intervalMs) => void recorded.push({ service, intervalMs }) },
+    readers: {
+      recordPoll: (_, service, intervalMs) => void recorded.push({ service, intervalMs }),
+    },
   });
   return { reports, recorded, connection: { binding: { identities: [], root: ROOT } } };
 }
