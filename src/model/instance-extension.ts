@@ -63,9 +63,11 @@ export interface ExtensionSpec {
 export interface ManagedFilter {
   readonly host?: string;
   readonly id?: string;
-  /** Not indexed, so it should be combined with another field. */
+  /** Not indexed, so frequent queries should combine it with another field. */
   readonly idPrefix?: string;
   readonly checkId?: string;
+  /** If true, only the first match is returned. */
+  readonly firstOnly?: true;
 }
 
 const NO_DEFINITIONS: InstanceExtension['definitions'] = new Map();

@@ -53,7 +53,8 @@ const deregisterCheck: Handler = async ({ pathParams }, agent) => {
   const [, serviceId] = /^_service_maintenance:(.*)$/s.exec(checkId) ?? [];
   await agent.waitForBarrier();
   const instance = await (serviceId ? agent.findService(serviceId) : agent.findCheck(checkId));
-  if (instance === undefined) return;
+  if (instance === undefined)
+    return agent.requireAbsentElsewhere(serviceId ? 'service' : 'check', serviceId || checkId);
   if (serviceId) await agent.setServiceMaintenance(instance, undefined);
   else await agent.removeCheck(instance, checkId);
 };

@@ -273,12 +273,29 @@ export class Agent {
     await this.#instances.waitForBarrier?.(this.#caller);
   }
 
+  /**
+   * Call it when a removal finds nothing on this machine. Throws NO_NODE if another machine has the
+   * ID, because the client would otherwise take a service that is still listed for removed.
+   */
+  async requireAbsentElsewhere(kind: 'service' | 'check', id: string): Promise<void> {
+    if (this.machine.isLocal) return;
+    const filter = kind === 'service' ? { idPrefix: toCatalogId(id, '') } : { checkId: id };
+    const [other] = await this.#instances.find({ ...filter, firstOnly: true }, this.#caller);
+    const host = other?.extension?.owner?.host;
+    if (host === undefined || host === this.machine.host) return;
+    throw new RollcallError(
+      'NO_NODE',
+      `Unknown ${kind} ID "${id}" on the machine ${this.machine.host}, but ${host} has it: send the request from there, or use \`rollcall deregister\``,
+    );
+  }
+
   /** Deregisters the service with this ID, if there is one. */
   async deregisterService(serviceId: string): Promise<void> {
     await this.waitForBarrier();
     const matches = await this.#removeSuperseded(serviceId);
     const instance = this.#select(matches, `service ID "${serviceId}"`);
-    if (instance !== undefined) await this.deregister(instance);
+    if (instance === undefined) await this.requireAbsentElsewhere('service', serviceId);
+    else await this.deregister(instance);
   }
 
   async deregister(instance: Instance): Promise<void> {

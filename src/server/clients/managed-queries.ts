@@ -33,6 +33,7 @@ export function listManagedNodes(
     if (!isVisible(tree, path, identities)) continue;
     if (nodes.length === PAGE_NODES_MAX) return { type: 'nodes', nodes, more: true };
     nodes.push({ ...tree.get(path)!, path: toClientPath(path) });
+    if (filter.firstOnly) break;
   }
   return { type: 'nodes', nodes, more: false };
 }

@@ -45,6 +45,18 @@ describe('with a trusted proxy', () => {
     expect(await list()).toEqual([`${B} DOWN`, `${C} UP`]);
   });
 
+  test.each(['service/deregister/web', 'check/deregister/service:web'])(
+    '%s from another machine fails and names the machine that has the ID',
+    async (path) => {
+      const { put, register, list } = await start('127.0.0.1');
+      await register({ Check: { ...Check, Status: 'critical' } }, A);
+      expect(await put(path, B)).toMatchObject({ status: 404, body: mentioning(A, B) });
+      expect(await list()).toEqual([`${A} DOWN`]);
+      expect(await put(path, A)).toMatchObject(OK);
+      expect(await put(path, B)).toMatchObject(OK);
+    },
+  );
+
   test('a machine may change the address of a service, and maintain several addresses', async () => {
     const { put, register, list } = await start('127.0.0.1');
     for (const Address of [A, B]) await register({ Address, Check }, '10.9.9.9');
