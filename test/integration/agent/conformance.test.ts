@@ -12,6 +12,7 @@ import { describeMatrix } from '../../support/conformance/matrix.js';
 import {
   AGENT_API_READERS,
   type Endpoint,
+  isNoInstance,
   type Reader,
 } from '../../support/conformance/readers.js';
 
@@ -29,7 +30,7 @@ async function callThroughProxy(service: string): Promise<string | undefined> {
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   const body = await text(response);
   if (response.statusCode === 200) return body;
-  if (body.includes('NO_INSTANCE')) return undefined;
+  if (isNoInstance(body)) return undefined;
   throw new Error(`the proxy responded with status ${response.statusCode}: ${body}`);
 }
 

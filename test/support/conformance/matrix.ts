@@ -73,6 +73,7 @@ let options: MatrixOptions;
 async function cleanUp(): Promise<void> {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   earlyViews.clear();
+  firstLists.clear();
 }
 
 /**
@@ -85,29 +86,31 @@ async function startCluster(name: string, size = 1) {
     name: `${name}${i}`,
     peerAddress: `127.0.0.1:${port}`,
   }));
-  const members = await Promise.all(
-    initialMembers.map(({ name, peerAddress }) =>
-      startMember({
-        name,
-        dataDir: join(directory, name),
-        initialMembers,
-        peerListen: peerAddress,
-        clientAddress: '127.0.0.1:2',
-        httpAddress: '127.0.0.1:3',
-        logger: NOOP_LOGGER,
-        time,
-        protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
-      }),
-    ),
-  );
+  const start = ({ name, peerAddress }: (typeof initialMembers)[number]) =>
+    startMember({
+      name,
+      dataDir: join(directory, name),
+      initialMembers,
+      peerListen: peerAddress,
+      clientAddress: '127.0.0.1:2',
+      httpAddress: '127.0.0.1:3',
+      logger: NOOP_LOGGER,
+      time,
+      protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+    });
+  const members = await Promise.all(initialMembers.map(start));
   cleanups.push(() => time.advanceUntil(Promise.all(members.map((member) => member.close()))));
-  const { service, protocolServers } = members[0]!;
+  const restart = async (i: number): Promise<void> => {
+    members[i] = await start(initialMembers[i]!);
+  };
+  const { service } = members[0]!;
   while (!service.status().hasQuorum) await time.advance(20);
-  const addresses = Object.keys(ADAPTERS).map((protocol, i) => [
-    protocol,
-    protocolServers[i]!.address,
-  ]);
-  return { time, members, service, at: Object.fromEntries(addresses) as Listeners };
+  return { time, members, service, restart, at: getListeners(members[0]!) };
+}
+
+function getListeners({ protocolServers }: Awaited<ReturnType<typeof startMember>>): Listeners {
+  const addresses = Object.keys(ADAPTERS).map((name, i) => [name, protocolServers[i]!.address]);
+  return Object.fromEntries(addresses);
 }
 
 async function register(listeners: Listeners, situation: Situation, id: string, fields = {}) {
@@ -203,14 +206,19 @@ function ignoreIfAppliedEarlier(error: unknown): void {
  */
 const earlyViews = new Map<string, View>();
 
+/** Returns the listeners that all readers use. */
+async function startIntermediary(member: Listeners): Promise<Listeners> {
+  const intermediary = await options.startIntermediary?.(member);
+  cleanups.push(() => intermediary?.close());
+  return intermediary?.at ?? member;
+}
+
 /** Opens the streaming readers' views. Returns the listeners that all readers use. */
 async function openStreams(
   member: Listeners,
   situations: readonly Situation[],
 ): Promise<Listeners> {
-  const intermediary = await options.startIntermediary?.(member);
-  cleanups.push(() => intermediary?.close());
-  const listeners = intermediary?.at ?? member;
+  const listeners = await startIntermediary(member);
   const open = async (reader: Reader, situation: Situation): Promise<void> => {
     const view = await reader.open(listeners, serviceNameFor(situation));
     cleanups.push(() => view.close?.());
@@ -220,6 +228,26 @@ async function openStreams(
   for (const reader of options.readers.filter(({ isStream }) => isStream))
     await Promise.all(situations.map((situation) => open(reader, situation)));
   return listeners;
+}
+
+/** The first list that each reader got from an outdated member, keyed like `earlyViews`. */
+const firstLists = new Map<string, Promise<readonly Endpoint[]>>();
+
+/** Retries until the reader gets a list, whether it is right or not. */
+function readFirstList(reader: Reader, listeners: Listeners, situation: Situation) {
+  let view: View | undefined;
+  return vi.waitFor(async () => {
+    view ??= await reader.open(listeners, serviceNameFor(situation));
+    const endpoints = await view.read(SAMPLES).catch(async (error: unknown) => {
+      // These readers need time for their first list. All others are opened again.
+      if (/no (snapshot|assignment) yet|ENOENT/.test(String(error))) throw error;
+      await view!.close?.();
+      view = undefined;
+      throw error;
+    });
+    await view.close?.();
+    return endpoints;
+  }, POLL_OPTIONS);
 }
 
 type ClusterSetup = (
@@ -248,6 +276,37 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       await time.advanceUntil(members[1]!.close());
       while (service.status().hasQuorum) await time.advance(100);
       await time.advance(5_000);
+      return { at: readAt, time };
+    },
+    async outdated(situations) {
+      const { time, members, restart } = await startCluster('outdated', 3);
+      await time.advanceUntil(members[0]!.close());
+      const current = getListeners(members[1]!);
+      await time.advanceUntil(registerAll(current, situations));
+      await applySituations(current, situations);
+      await time.advanceUntil(Promise.all(members.map((member) => member.close())));
+      await restart(0);
+      const at = await startIntermediary(getListeners(members[0]!));
+      for (const reader of options.readers)
+        for (const row of situations)
+          firstLists.set(`${reader.name} ${row.name}`, readFirstList(reader, at, row));
+      await time.advance(12_000);
+      await restart(1);
+      await time.advanceUntil(Promise.all(firstLists.values()));
+      return { at, time };
+    },
+    async enforced(situations) {
+      const { at, time } = await startCluster('enforced');
+      await using client = connect(at.grpc);
+      const { access } = client.admin;
+      await access.setRoles('ip:127.0.0.1', ['admin']);
+      await access.setMode('enforce', { allowUnauthenticatedPeers: true });
+      await registerAll(at, situations);
+      const readAt = await openStreams(at, situations);
+      await access.setRole('unrelated', ['read /unrelated']);
+      await access.createToken('unrelated', { roles: ['unrelated'] });
+      await time.advance(6_000);
+      await applySituations(at, situations);
       return { at: readAt, time };
     },
     async restored(situations) {
@@ -338,7 +397,13 @@ function describeCluster(kind: string, setUpCluster: ClusterSetup): void {
         onTestFinished(async () => void (await view.close?.()));
         await expectRouting(view, situation, reader);
       });
-      if (reader.isStream)
+      if (kind === 'outdated' && !reader.acceptsOutdated)
+        test(`${reader.name} gets no list that lacks the missed registrations`, async () => {
+          const endpoints = await firstLists.get(`${reader.name} ${situation.name}`)!;
+          const ids = new Set(endpoints.map(({ address }) => idFromAddress(address)));
+          expect([...ids].sort()).toEqual(Object.keys(situation.shares));
+        });
+      else if (reader.isStream)
         test(`${reader.name}, opened before the change, converges on the expected traffic shares`, () =>
           expectRouting(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }

@@ -70,8 +70,14 @@ export interface Reader {
    * their lists.
    */
   readonly needsLeader?: true;
+  /** Set if the request asks for the member's local state, however old it is. */
+  readonly acceptsOutdated?: true;
   open(listeners: Listeners, service: string): View | Promise<View>;
 }
+
+/** Returns whether an error says that no instance is usable, rather than that none is known yet. */
+export const isNoInstance = (message: string): boolean =>
+  message.includes('NO_INSTANCE') && !message.includes('the list is stale');
 
 /**
  * Fetches a JSON body. Returns undefined for status 404, or if the service has no instance to pick.
@@ -149,6 +155,7 @@ const grpcSubscribe: Reader = {
 
 const grpcInstances: Reader = {
   name: 'gRPC Instances',
+  acceptsOutdated: true,
   weights: 'listed',
   suspects: 'marked',
   open({ grpc }, service) {
@@ -458,7 +465,7 @@ const sdk: Reader = {
             return { address, port, suspect };
           });
         } catch (error) {
-          if (isRollcallError(error) && error.code === 'NO_INSTANCE') return [];
+          if (isRollcallError(error) && isNoInstance(error.message)) return [];
           throw error;
         }
       },

@@ -25,7 +25,7 @@ export interface Situation {
    */
   readonly instances: Ids;
   /** The cluster's condition. By default it has a leader. */
-  readonly cluster?: 'leaderless' | 'restored';
+  readonly cluster?: 'leaderless' | 'outdated' | 'enforced' | 'restored';
   /** Percentage of traffic for the new version. */
   readonly split?: number;
   readonly minimumHealthy?: number;
@@ -123,6 +123,9 @@ export const SITUATIONS: readonly Situation[] = [
 
   { name: 'no leader', cluster: 'leaderless', instances: ABC, drained: ['c'], shares: HALVES },
   { name: 'no leader, split at 0', cluster: 'leaderless', instances: ABX, split: 0, shares: HALVES },
+  { name: 'an outdated member starts without a leader', cluster: 'outdated', instances: ABC, drained: ['c'], shares: HALVES },
+  { name: 'an unrelated access rule changes', cluster: 'enforced', instances: ABC, drained: ['c'], shares: HALVES },
+  { name: 'an unrelated access rule changes, split at 0', cluster: 'enforced', instances: ABX, split: 0, shares: HALVES },
 
   // ZooKeeper clients see instances restored from a backup as ordinary nodes, not as hidden
   // suspects.
