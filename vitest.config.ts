@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
 import { WAIT_TIMEOUT_MS } from './test/support/timeouts.js';
-import { FIXED_SEED, FOLDERS, FRESH_SEEDS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
+import { FIXED_SEED, FOLDERS, FULL_RUNS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
 /**
  * True when scripts/test.mjs has just built the sources. Its tests then import dist/, which saves
@@ -40,12 +40,18 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
   };
 }
 
-function freshSeedsProject() {
-  const include = (listFiles('test/unit') as string[]).filter(
-    (file) =>
-      file.endsWith('.test.ts') && readFileSync(join(root, file), 'utf8').includes('fc.assert('),
-  );
-  return { ...project('unit', freshSeed()), name: FRESH_SEEDS, include };
+const FULL_RUN_MARKERS = { unit: /fc\.assert\(|sampleRows\(/, protocol: /sampleRows\(/ };
+
+function fullRunProjects() {
+  return Object.entries(FULL_RUNS).map(([name, directory]) => {
+    const folder = directory as keyof typeof FULL_RUN_MARKERS;
+    const include = (listFiles(`test/${folder}`) as string[]).filter(
+      (file) =>
+        file.endsWith('.test.ts') &&
+        FULL_RUN_MARKERS[folder].test(readFileSync(join(root, file), 'utf8')),
+    );
+    return { ...project(folder, freshSeed()), name, include };
+  });
 }
 
 const projects = (Object.keys(FOLDERS) as (keyof typeof FOLDERS)[]).map((folder) =>
@@ -61,7 +67,7 @@ export default defineConfig({
     teardownTimeout: 10_000,
     expect: { poll: { timeout: WAIT_TIMEOUT_MS } },
     allowOnly: false,
-    projects: [...projects, ...(isBuilt ? [freshSeedsProject()] : [])].map((test) => ({
+    projects: [...projects, ...(isBuilt ? fullRunProjects() : [])].map((test) => ({
       extends: true as const,
       test,
     })),

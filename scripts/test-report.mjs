@@ -6,7 +6,7 @@
 import { normalize } from 'node:path';
 import { Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
-import { FOLDERS, FRESH_SEEDS, TIMED_OUT } from '../test/tiers.mjs';
+import { FOLDERS, FULL_RUNS, TIMED_OUT } from '../test/tiers.mjs';
 
 const MESSAGE_CHARS_MAX = 500;
 const OUTPUT_CHARS_MAX = 200_000;
@@ -208,7 +208,8 @@ export class TestReport {
  * subdirectories run separately in CI.
  */
 function getSuiteName(project, file) {
-  if (project === FRESH_SEEDS) return `test/unit with seed ${process.env.ROLLCALL_TEST_SEED}`;
+  if (project in FULL_RUNS)
+    return `test/${FULL_RUNS[project]} with seed ${process.env.ROLLCALL_TEST_SEED}`;
   const { processes, realTime } = FOLDERS[project];
   const dir = `test/${project}`;
   if (!processes || !realTime) return dir;
@@ -216,7 +217,7 @@ function getSuiteName(project, file) {
 }
 
 function formatTitle(module, task) {
-  const seed = module.project.name === FRESH_SEEDS ? ' (fresh seed)' : '';
+  const seed = module.project.name in FULL_RUNS ? ' (fresh seed)' : '';
   return `${module.relativeModuleId}${task === module ? '' : ` > ${task.fullName}`}${seed}`;
 }
 

@@ -18,12 +18,15 @@ export const FOLDERS = {
   robustness: { sockets: true, processes: true, realTime: true },
 };
 
-/** The vitest project that runs the property tests of test/unit again with a fresh seed. */
-export const FRESH_SEEDS = 'fresh-seeds';
+/**
+ * The vitest projects that run some files of a directory of `npm test` again: property tests with a
+ * fresh seed, and sampled tables with all their rows.
+ */
+export const FULL_RUNS = { 'unit-full': 'unit', 'protocol-full': 'protocol' };
 
 /**
  * The tests that each npm script runs. `projects` lists vitest projects: the test directories and
- * `FRESH_SEEDS`.
+ * `FULL_RUNS`.
  */
 export const TIERS = {
   default: {
@@ -32,13 +35,17 @@ export const TIERS = {
     hasChecks: true,
     minutes: 2,
   },
-  integration: { title: 'integration tests', projects: ['integration', FRESH_SEEDS], minutes: 5 },
+  integration: {
+    title: 'integration tests',
+    projects: ['integration', ...Object.keys(FULL_RUNS)],
+    minutes: 5,
+  },
   e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
   compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },
   robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 120 },
   all: {
     title: 'all tests',
-    projects: [...Object.keys(FOLDERS), FRESH_SEEDS],
+    projects: [...Object.keys(FOLDERS), ...Object.keys(FULL_RUNS)],
     hasChecks: true,
     minutes: 170,
   },

@@ -2,6 +2,7 @@
  * The conformance matrix for the agent's APIs and its proxy. The instances have addresses in
  * 127.0.0.0/8, at all of which one server responds, so that the proxy can call them.
  */
+
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,6 +16,7 @@ import {
   isNoInstance,
   type Reader,
 } from '../../support/conformance/readers.js';
+import { SITUATIONS } from '../../support/conformance/situations.js';
 
 const upstream = createServer((request, response) => response.end(request.socket.localAddress));
 let proxyAddress: string;
@@ -53,6 +55,7 @@ const proxy: Reader = {
 };
 
 describeMatrix({
+  situations: SITUATIONS,
   // Only Linux routes all of 127.0.0.0/8.
   readers: process.platform === 'linux' ? [...AGENT_API_READERS, proxy] : AGENT_API_READERS,
   network: '127.1',

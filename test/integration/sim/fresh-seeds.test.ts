@@ -10,5 +10,5 @@ const firstSeed = freshSeed();
 testSeeds(range(firstSeed, 10), `10 fresh seeds from ${firstSeed}`);
 testSeeds(range(firstSeed, 5), `5 fresh seeds with managed instances from ${firstSeed}`, 'checks');
 testSeeds(range(firstSeed, 3), `3 fresh seeds with reconnect storms from ${firstSeed}`, 'storm');
-testDeterminism(range(firstSeed + 10, 2));
+testDeterminism(range(firstSeed + 10, 3));
 testSeeds(range(firstSeed, 6), `6 fresh seeds with lost writes from ${firstSeed}`, 'lost-writes');

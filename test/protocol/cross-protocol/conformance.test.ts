@@ -1,8 +1,11 @@
 /** The conformance matrix for the protocols of a member, the SDK and the CLI. */
+
 import { expect, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import { describeMatrix, idFromAddress, serviceNameFor } from '../../support/conformance/matrix.js';
 import { type Listeners, READERS } from '../../support/conformance/readers.js';
+import { SITUATIONS } from '../../support/conformance/situations.js';
+import { sampleRows } from '../../support/property-runs.js';
 
 /** Runs `rollcall url` in this process. Returns the ID of the instance that it prints, if any. */
 async function runUrlCommand(listeners: Listeners, service: string): Promise<string | undefined> {
@@ -18,6 +21,7 @@ async function runUrlCommand(listeners: Listeners, service: string): Promise<str
 }
 
 describeMatrix({
+  situations: sampleRows(SITUATIONS, 5),
   readers: READERS,
   network: '10.0',
   getPort: () => 80,

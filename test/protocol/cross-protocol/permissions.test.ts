@@ -6,12 +6,14 @@
  * `EXPECTED_PERMISSIONS`. Uses one token and one ZooKeeper user per grant, and each of them
  * attempts each operation once.
  */
+
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { sampleRows } from '../../support/property-runs.js';
 import { SDK_OPERATIONS } from '../../support/protocols/permissions/operations.js';
 import {
   EXPECTED_PERMISSIONS,
@@ -138,7 +140,7 @@ test('the permission table has a column for every grant and a row for every atte
   expect(rows.slice(1).map(([operation]) => operation)).toEqual(operations);
 });
 
-test.each(rows.slice(1))(
+test.each(sampleRows(rows.slice(1), 4))(
   '%s: is allowed for exactly the grants listed in the permission table',
   async (operation, expected) => {
     const result = await Promise.all(GRANTS.map((grant) => attemptOperation(operation, grant)));

@@ -2,6 +2,7 @@
  * Tests how quickly instances are deregistered after the client that registered them loses access,
  * for every registration method.
  */
+
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -15,6 +16,7 @@ import type { Client } from '../../../src/client/index.js';
 import { TOKEN_EXPIRED } from '../../../src/model/audit-records.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client.js';
+import { sampleRows } from '../../support/property-runs.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
 import { serve } from '../../support/protocols/consul/checks.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
@@ -228,7 +230,7 @@ async function expectDeregistered(context: Context): Promise<void> {
   expect(await context.instances()).toEqual([]);
 }
 
-test.each(Object.entries(TOKEN_METHODS))(
+test.each(sampleRows(Object.entries(TOKEN_METHODS), 4))(
   'an instance registered through %s is deregistered when its token is revoked',
   async (_, register) => {
     const context = await setUp();
@@ -247,7 +249,7 @@ test('an instance registered through ZooKeeper is deregistered when its user is 
   await expectDeregistered(context);
 });
 
-describe.each(Object.entries(CONNECTIONLESS_METHODS))(
+describe.each(sampleRows(Object.entries(CONNECTIONLESS_METHODS), 8))(
   'an instance registered without a connection (%s)',
   (_, register) => {
     test('an instance is deregistered when its token loses the role', async () => {

@@ -46,6 +46,8 @@ const ROUNDING_TOLERANCE = 0.5;
 const POLL_OPTIONS = { interval: 5, timeout: WAIT_TIMEOUT_MS };
 
 interface MatrixOptions {
+  /** The rows. */
+  readonly situations: readonly Situation[];
   /** The columns. */
   readonly readers: readonly Reader[];
   /** The first two bytes of the instances' addresses, such as `10.0`. */
@@ -375,11 +377,15 @@ export function describeMatrix(matrixOptions: MatrixOptions): void {
     directory = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
   });
   afterAll(() => rm(directory, { recursive: true }));
-  describe.each(Object.entries(CLUSTER_SETUPS))('%s cluster', describeCluster);
+  const setups = Object.entries(CLUSTER_SETUPS).filter(([kind]) => getRows(kind).length > 0);
+  describe.each(setups)('%s cluster', describeCluster);
 }
 
+const getRows = (kind: string) =>
+  options.situations.filter(({ cluster = 'normal' }) => cluster === kind);
+
 function describeCluster(kind: string, setUpCluster: ClusterSetup): void {
-  const situations = SITUATIONS.filter(({ cluster = 'normal' }) => cluster === kind);
+  const situations = getRows(kind);
   let at: Listeners;
   let time: FastForwardClock;
   beforeAll(async () => {

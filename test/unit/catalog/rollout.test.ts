@@ -2,6 +2,7 @@
  * Tests automatic rollouts: a good version is promoted to all users, a bad one is rolled back, and
  * in thousands of simulated rollouts almost no good version is rolled back by mistake.
  */
+
 import { expect, test } from 'vitest';
 import {
   computeNextState,
@@ -18,6 +19,7 @@ import type { CallCounts, VersionCallResults } from '../../../src/model/call-sta
 import type { Rollout } from '../../../src/model/rollout.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';
+import { sampleRows } from '../../support/property-runs.js';
 import { CORRECT_SCENARIOS, FAULTY_SCENARIOS, simulate } from '../../support/rollout-model.js';
 import {
   baseline,
@@ -260,7 +262,7 @@ function simulateRollout(failureRates: FailureRates, draw: RandomSource): Rollou
   return rollout.state;
 }
 
-test.each([0.001, 0.01])(
+test.each(sampleRows([0.001, 0.01], 2))(
   'at most 10 of 5000 rollouts are rolled back when both versions have the failure rate %d',
   (failureRate) => {
     const random = seededRandom();
@@ -278,7 +280,7 @@ test.each([0.001, 0.01])(
 
 // This is a short run of the rollout simulation. `node test/tools/drill.mjs simulation/rollouts`
 // runs it at full length.
-test.each(CORRECT_SCENARIOS)(
+test.each(sampleRows(CORRECT_SCENARIOS, 3))(
   'a simulated rollout of a correct version (%s) is not rolled back',
   (scenario) => {
     const { promoted, rolledBack } = simulate(scenario, 10, 1);
@@ -287,7 +289,7 @@ test.each(CORRECT_SCENARIOS)(
   },
 );
 
-test.each(FAULTY_SCENARIOS)(
+test.each(sampleRows(FAULTY_SCENARIOS, 3))(
   'a simulated rollout of a faulty version (%s) is rolled back',
   (scenario) => {
     expect(simulate(scenario, 10, 1).rolledBack).toBe(10);

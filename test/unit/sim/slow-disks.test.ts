@@ -2,10 +2,12 @@
  * Tests guarantee P4 with several slow disks at once: the cluster keeps a leader, or elects one,
  * whichever disks are slow. Runs complete clusters in virtual time.
  */
+
 import { expect, test } from 'vitest';
 import { DISK_HUNG_MS } from '../../../src/server/limits.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
+import { sampleRows } from '../../support/property-runs.js';
 
 /** The slow members by position. The leader is the first. */
 const SLOW_SETS = [[0], [1], [0, 1], [1, 2], [0, 1, 2]];
@@ -40,7 +42,7 @@ function recordStaleness({ member }: SimMember): unknown[] {
   return notices;
 }
 
-test.for(CASES)(
+test.for(sampleRows(CASES, 6))(
   'syncs of $syncMs ms on members $slow: writes succeed after a longer one and after a leader crash',
   async ({ syncMs, slow, seed }) => {
     const { cluster, members } = await startCluster(seed);
