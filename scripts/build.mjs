@@ -51,6 +51,7 @@ export async function build() {
   writeFileSync(stampFile, fingerprint);
 }
 
+/** @returns {Promise<void>} */
 function compile(config) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   return new Promise((resolve, reject) => {
@@ -105,7 +106,7 @@ function removeOrphans() {
   // The compiler trusts its incremental build info even if outputs are missing. Deleting that file
   // forces it to emit everything again.
   const hasMissingOutput = listFiles('src').some(
-    (file) => !isUiSource(file) && !existsSync(toOutputPath(file)),
+    (file) => !isUiSource(file) && !toOutputPaths(file).every((path) => existsSync(path)),
   );
   if (orphans.length > 0 || hasMissingOutput) {
     rmSync(join(root, 'dist', '.tsbuildinfo'), { force: true });
@@ -116,8 +117,9 @@ function toSourcePath(output) {
   return join(root, output.replace(/^dist/, 'src').replace(COMPILED_FILE, '.ts'));
 }
 
-function toOutputPath(source) {
-  return join(root, source.replace(/^src/, 'dist').replace(/(\.d)?\.ts$/, '.js'));
+function toOutputPaths(source) {
+  const stem = join(root, source.replace(/^src/, 'dist').replace(/(\.d)?\.ts$/, ''));
+  return [`${stem}.js`, `${stem}.d.ts`];
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
