@@ -12,6 +12,7 @@ import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { resolveBalancingConfig } from '../../dist/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../dist/client/discovery/load-balancer.js';
 import { systemRandom } from '../../dist/lib/system-random.js';
+import { FIELD_DEFAULTS } from '../../dist/model/instance.js';
 import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];
@@ -25,12 +26,33 @@ const KEYS = Array.from({ length: 4096 }, (_, i) => ({ key: `customer/${i}/order
 const nowMs = () => performance.now();
 const policyOptions = { random: systemRandom, nowMs, boundedLoad: 125 };
 /** Clock whose timers never fire, since none would be due within a round. */
-const time = { nowMs, wallMs: nowMs, after: () => () => {} };
+const time = {
+  nowMs,
+  wallMs: nowMs,
+  after: () => () => {},
+  every: () => () => {},
+  defer: () => () => {},
+};
 
+/** @returns {import('../../dist/model/instance.js').Instance} */
 function createInstance(i) {
-  const revisions = { createRevision: i, ordinal: 0, incarnation: i };
-  const id = `10.0.${i >> 8}.${i & 255}-8080`;
-  return { id, weight: 100, state: 'UP', zone: '', tags: {}, ...revisions };
+  const address = `10.0.${i >> 8}.${i & 255}`;
+  return {
+    ...FIELD_DEFAULTS,
+    service: 's',
+    id: `${address}-8080`,
+    address,
+    port: 8080,
+    url: `http://${address}:8080`,
+    weight: 100,
+    registeredAt: 0,
+    sequence: i,
+    revision: i,
+    createRevision: i,
+    ordinal: 0,
+    incarnation: i,
+    overridden: false,
+  };
 }
 
 function createCandidates(size, loads) {
@@ -87,7 +109,15 @@ function changeCost(name, size) {
 }
 
 function viewChangeCost(balancer, size) {
-  const deps = { service: 's', time, random: systemRandom, onHealthEvent: () => {} };
+  const deps = {
+    service: 's',
+    time,
+    random: systemRandom,
+    getSubsetSeed: () => 0,
+    onHealthEvent: () => {},
+    trackCalls: () => {},
+    onNewVersionFailure: () => {},
+  };
   const view = new LoadBalancer(deps, resolveBalancingConfig({ balancer }, UNSET_SETTINGS, ''));
   const full = Array.from({ length: size }, (_, i) => createInstance(i));
   const withoutOne = full.toSpliced(size >> 1, 1);
