@@ -90,7 +90,13 @@ function formatLink(command) {
 function renderSections(command) {
   const help = command.createHelp();
   const subcommands = listVisibleCommands(command);
-  const usageLines = subcommands.length > 0 ? [] : renderUsage(command, help);
+  // A command that only groups its subcommands has no usage of its own. Its help may show the
+  // options of its `list` subcommand, but that subcommand's section already lists them.
+  const isGroup =
+    subcommands.length > 0 &&
+    command.options.every(({ hidden }) => hidden) &&
+    help.visibleArguments(command).length === 0;
+  const usageLines = isGroup ? [] : renderUsage(command, help);
   const head = ['', `${'#'.repeat(getDepth(command) + 1)} ${getFullName(command)}`, ''];
   return [
     ...head,
@@ -155,6 +161,7 @@ function renderExtraHelp(command) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const built = pathToFileURL(join(root, 'dist', 'cli', 'program.js'));
+  /** @type {typeof import('../dist/cli/program.js')} */
   const { createProgram } = await import(built.href);
   const text = renderCliDocs(await createProgram([]));
   if (process.argv.includes('--write')) writeFileSync(join(root, CLI_DOCS), text);
