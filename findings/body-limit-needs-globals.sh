@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# hono 4.13.19 and @hono/node-server 2.1.8: with `overrideGlobalObjects: false`, which leaves the Request and Response of
-# the process as they are, the middleware `bodyLimit` fails on every body that is sent in chunks, however small. One with a
-# content-length passes, and so does a chunked one without the middleware.
+# With hono 4.13.19 and @hono/node-server 2.1.8, the `bodyLimit` middleware fails on every chunked
+# request body, however small, if `overrideGlobalObjects: false` is set. That option leaves the
+# global Request and Response of the process unchanged. A body with a content-length passes, and so
+# does a chunked body without the middleware.
 #
-# seen: on 2026-12-24 with Node.js 20.20.2 (Node.js 24.16.0 words the error differently):
+# seen: on 2026-12-24 with Node.js 20.20.2 (Node.js 24.16.0 reports the error with different text):
 #   limited, with a length: 200 5 bytes
 #   limited, in chunks: 500 TypeError
 #   not limited, in chunks: 200 5 bytes

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# A client of @grpc/grpc-js 1.14.7 that was refused a connection, and is closed within a second of that, connects all the
-# same once the pause between attempts is over. With `grpc.use_local_subchannel_pool` nothing ends this connection while
-# server and process live. A client that was closed while it had a connection leaves none.
+# If the connection attempt of a @grpc/grpc-js 1.14.7 client is refused, and the client is closed
+# within the next second, it still connects when its backoff expires. With
+# `grpc.use_local_subchannel_pool`, that connection stays open as long as the server and the process
+# run. A client that is closed while it is connected leaves no connection.
 #
 # seen: on 2026-12-23 with @grpc/grpc-js 1.14.7 and Node.js 20.20.2:
 #   closed after it was refused: 1 connection, 12 s later
@@ -19,7 +20,7 @@ const { connect, createServer } = require('node:net');
 const { once } = require('node:events');
 const grpc = require('@grpc/grpc-js');
 
-/** Counts what passes it on the way to a real server of gRPC. */
+/** Creates a TCP proxy to a real gRPC server, and tracks its open connections. */
 function relay(to) {
   const open = new Set();
   const server = createServer((socket) => {

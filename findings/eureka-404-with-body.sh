@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# A Eureka server that no longer knows an instance answers its heartbeat with 404, and the client registers again. Netflix's own client
-# does so if that 404 has no body, or one of HTML. If it has the short JSON that many servers put into their errors, the client only goes
-# on with its heartbeats: the program runs, and nobody finds it. Needs Java and Maven.
+# A Eureka server responds with 404 to the heartbeat of an instance that is no longer registered, so
+# that the client registers it again. Netflix's own client does so if the response has no body or an
+# HTML body. If the body is a short JSON error, as many servers send, the client only continues to
+# send heartbeats: the program keeps running, but cannot be discovered. Requires Java and Maven.
 #
-# seen: on 2026-12-24 with eureka-client 1.10.18 and OpenJDK 17, of a server that forgets the instance three times:
+# seen: on 2026-12-24 with eureka-client 1.10.18 and OpenJDK 17, against a server that drops the
+# registration three times:
 #   404 without a body: registered again after 1 heartbeat
 #   404 with HTML: registered again after 1 heartbeat
 #   404 with JSON: not registered after 6 heartbeats

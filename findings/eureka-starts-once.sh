@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# eureka-js-client 4.5.0 gets over an outage of the Eureka server, but not over one during which it starts. It then tries to register
-# four times within 3 s, and never again. Nor does it ask for the list of the others, although that needs no registration. The program
-# runs on, finds nobody and is not found, unless it calls `start` again when that hands an error to its callback.
+# eureka-js-client 4.5.0 recovers from an outage of the Eureka server, unless it starts during the
+# outage. In that case it tries to register four times within 3 s, and never again. It does not
+# fetch the registry either, although that requires no registration. The program keeps running, but
+# can neither discover other instances nor be discovered, unless it calls `start` again when `start`
+# passes an error to its callback.
 #
-# seen: on 2026-12-24 with eureka-js-client 4.5.0 and Node.js 20.20.2, of two clients that ask every 200 ms, and a server that
-# answers 503 for 4 s:
+# seen: on 2026-12-24 with eureka-js-client 4.5.0 and Node.js 20.20.2, with two clients that send
+# requests every 200 ms, and a server that responds with 503 for 4 s:
 #   started before the outage: attempts to register 1, heard of after it: yes
 #   started during the outage: attempts to register 4, heard of after it: no
 set -euo pipefail

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# A Eureka server can be told to hand out no deltas (`disableDelta`). It then answers 403 to whoever asks for one, which means that he
-# shall ask for the whole list. Python's py-eureka-client 0.13.3 takes that for a server that is down, says so in its log, asks for a
-# delta again the next time, and goes on with the list that it got when it started.
+# A Eureka server can be configured not to serve deltas (`disableDelta`). It then responds to a
+# delta request with 403, which means that the client must fetch the full registry. Python's
+# py-eureka-client 0.13.3 treats that response as a server outage and logs it as one. It requests a
+# delta again the next time, and keeps using the registry that it fetched at startup.
 #
-# seen: on 2026-12-24 with py-eureka-client 0.13.3 and Python 3.11.7, of an instance that moves from port 8001 to 8002:
+# seen: on 2026-12-24 with py-eureka-client 0.13.3 and Python 3.11.7, for an instance that moves
+# from port 8001 to 8002:
 #   with deltas: 8001, then 8002; whole lists asked for: 1
 #   without deltas: 8001, then 8001; whole lists asked for: 1
 set -euo pipefail

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# HAProxy can take its servers and their weights from SRV records. Its own weights end at 256 and those of the DNS at 65535, so it
-# divides them by 256 and rounds up. Weights of 10 and 90, which ask for a tenth of the requests and the rest, both become 1, and each
-# server gets half. Needs HAProxy.
+# HAProxy can read its servers and their weights from SRV records. Its maximum weight is 256 and
+# that of DNS is 65535, so it divides each weight by 256 and rounds up. Weights of 10 and 90, which
+# should split the requests 10 % to 90 %, both become 1, and each server receives half. Requires
+# HAProxy.
 #
 # seen: on 2026-12-24 with HAProxy 2.6.12 of Debian 12, for 100 requests to two servers:
 #   weights 10 and 90: 50 and 50 requests
@@ -47,7 +48,7 @@ def record(owner, kind, data):
 
 
 def answer(question, ports):
-    """Answers a question for SRV with both servers, and their addresses beside them."""
+    """Responds to an SRV query with both servers, and their addresses as additional records."""
     end = question.index(b"\0", 12) + 5
     hosts = [f"web{i}.test" for i in range(len(ADDRESSES))]
     found = [

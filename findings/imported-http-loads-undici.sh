@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# In Node.js 24, an `import` of node:http loads the whole of undici, the client behind `fetch`, whether or not anybody
-# fetches. `require` of the same module does not, and neither does either of them in Node.js 20. The import reads each
-# property of the module once, to export it, and some of them load undici when they are read. On one machine the import
-# took 90 ms and the require 11: much for a command that only opens a port.
+# In Node.js 24, an `import` of node:http loads all of undici, the client that implements `fetch`,
+# even if the program never calls `fetch`. A `require` of the same module does not, and in Node.js
+# 20 neither does. The import reads each property of the module once in order to export it, and some
+# properties load undici when they are read. On one machine, the import took 90 ms and the require
+# 11 ms, which is significant for a command that only opens a port.
 #
 # seen: on 2026-12-23 with Node.js 24.16.0 and 20.20.2:
 #   20: require loads 0, import loads 0 modules of undici

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# @peculiar/x509 3.1.0 writes PEM without a line break at its end. Two such texts, joined as `cat a.pem b.pem` joins
-# them, are a bundle in which Node.js 20 to 24 finds no certificate: `tls` takes it as `ca` without a word, and then
-# trusts neither. `new X509Certificate` does say "bad end line". With a line break between them both are trusted.
+# @peculiar/x509 3.1.0 writes PEM without a trailing newline. If two such files are concatenated, as
+# by `cat a.pem b.pem`, Node.js 20 to 24 finds no certificate in the bundle: `tls` accepts it as
+# `ca` without an error, and then trusts neither certificate. `new X509Certificate` does report "bad
+# end line". With a newline between the two, both are trusted.
 #
-# seen: on 2026-12-23 with @peculiar/x509 3.1.0 and Node.js 20.20.2; each line has the answer of a server with the first
-# certificate, then of one with the second:
+# seen: on 2026-12-23 with @peculiar/x509 3.1.0 and Node.js 20.20.2; each line shows the result for
+# a server with the first certificate, then for a server with the second:
 #   joined: DEPTH_ZERO_SELF_SIGNED_CERT, DEPTH_ZERO_SELF_SIGNED_CERT
 #   with a line break between: trusted, trusted
 set -euo pipefail

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# With `grpc.keepalive_time_ms`, grpc-js pings at that interval however much the connection is used. Messages that arrive
-# do not put the next ping off. With thousands of clients that send heartbeats of their own, these pings are a large part of
-# what a server has to answer.
+# With `grpc.keepalive_time_ms`, grpc-js sends a ping at that interval even on a busy connection.
+# Incoming messages do not postpone the next ping. With thousands of clients that send their own
+# heartbeats, these pings are a large part of what a server must respond to.
 #
-# seen: on 2026-12-26 with @grpc/grpc-js 1.14.7, keepalive every 200 ms, while the server sends a message every 20 ms:
+# seen: on 2026-12-26 with @grpc/grpc-js 1.14.7, keepalive every 200 ms, while the server sends a
+# message every 20 ms:
 #   pinged again and again while messages arrive: true
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Whoever watches a Kubernetes goes on from the resourceVersion that he saw last. If the API server's etcd was restored from a backup
-# meanwhile, that version is still to come there. A version that is too old is refused; for one that is too new the API server answers
-# 200, and then says nothing of what happens. So who watches must read the list anew now and then.
-# Needs micromamba, openssl and curl; fetches Kubernetes' API server and etcd from conda-forge.
+# A Kubernetes client resumes a watch from the last resourceVersion that it received. If the API
+# server's etcd has been restored from a backup since then, that version is in the future. The API
+# server rejects a version that is too old, but for a future version it responds with 200 and then
+# sends no events. A client that watches must therefore list the resources again periodically.
+# Requires micromamba, openssl and curl. Downloads the Kubernetes API server and etcd from
+# conda-forge.
 #
 # seen: on 2026-12-24 with Kubernetes 1.34.3 and etcd 3.4.16:
 #   from the present version: 200, 1 event

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# `nohup` starts a program with SIGHUP ignored, so that it outlives its terminal. Node.js sets every signal back to its default
-# before it runs any code: a program of Node.js that nohup has started ends with its terminal like any other, and cannot see in
-# /proc/self/status what it had inherited.
+# `nohup` starts a program with SIGHUP ignored, so that it keeps running after its terminal closes.
+# Node.js resets every signal to its default action before it runs any code. A Node.js program that
+# was started by nohup therefore exits with its terminal like any other, and cannot read from
+# /proc/self/status which signal dispositions it inherited.
 #
-# seen: on 2026-12-23 with Node.js 20.20.2 and 24.16.0, of a program that gets SIGHUP a second after nohup has started it:
+# seen: on 2026-12-23 with Node.js 20.20.2 and 24.16.0, for a program that receives SIGHUP one
+# second after nohup started it:
 #   sleep: goes on
 #   node 20.20.2: ended by SIGHUP, ignored signals seen from within: none
 #   node 24.16.0: ended by SIGHUP, ignored signals seen from within: none
@@ -14,12 +16,12 @@ cd "$folder"
 
 cat >waits.js <<'JS'
 const [, ignored] = /^SigIgn:\s*(\w+)$/m.exec(require('node:fs').readFileSync('/proc/self/status', 'utf8'));
-// SIGHUP is the first signal, and has the lowest bit.
+// SIGHUP is signal 1, which is the lowest bit of the mask.
 require('node:fs').writeFileSync('ignored', parseInt(ignored.slice(-1), 16) & 1 ? 'SIGHUP' : 'none');
 setTimeout(() => {}, 5000);
 JS
 
-# Sends SIGHUP, and says what became of the program.
+# Runs a program under nohup, sends it SIGHUP, and prints the outcome.
 hang_up() {
   nohup "$@" </dev/null >/dev/null 2>&1 &
   local pid=$! code=0

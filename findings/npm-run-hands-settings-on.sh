@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# npm 11.19.1: a script that `npm run` starts hands the settings of its project's .npmrc to every npm below it, also to one that works
-# in another folder. So `strict-allow-scripts=true` of one project makes `npm install` fail in another, as in a test that installs a
-# package like a user: ESTRICTALLOWSCRIPTS, for a package with an install script. The same command in a terminal works. The settings
-# travel as variables npm_config_…, which stand above the other folder's own .npmrc.
+# With npm 11.19.1, a script started by `npm run` passes the settings in its project's .npmrc to
+# every descendant npm process, even one that runs in another directory. `strict-allow-scripts=true`
+# in one project therefore makes `npm install` fail in another, for example in a test that installs
+# a package as a user would: a package with an install script causes ESTRICTALLOWSCRIPTS. The same
+# command succeeds in a terminal. The settings are passed as npm_config_… environment variables,
+# which take precedence over the other directory's own .npmrc.
 #
 # seen: on 2026-12-24 with Node.js 20.20.2:
 #   by hand: save-exact is false

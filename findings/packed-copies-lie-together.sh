@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# `npm pack` does not put files into the package folder by folder. It sorts them by name first, so that files of one name
-# in two folders lie side by side, where gzip sees that the second is a copy of the first. A package with the same
-# modules in two folders is therefore half as big as `tar` makes it. Whoever bundles one of the two folders, to ship fewer
-# and smaller files, can find that the package has grown.
+# `npm pack` does not order the files of a package by directory. It sorts them by file name first,
+# so files with the same name in two directories are adjacent, and gzip detects that the second is a
+# copy of the first. A package with the same modules in two directories is therefore half the size
+# of the archive that `tar` creates. Bundling one of the two directories, to ship fewer and smaller
+# files, can make the package larger.
 #
-# seen: on 2026-12-23 with npm 11.21.3, for 40 files of 4 kB in each of two folders:
+# seen: on 2026-12-23 with npm 11.21.3, for 40 files of 4 kB in each of two directories:
 #   first files: one/m1.js two/m1.js
 #   packed by npm: 50 % of what tar makes of the same folders
 set -euo pipefail

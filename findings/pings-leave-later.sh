@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# In Node.js, `session.ping()` of node:http2 sends nothing by itself: the ping leaves when the current turn of the event loop is
-# over. `socket.write()` sends at once. Who pings, sets an alarm for the answer, and then computes for longer than that, finds
-# the alarm due before the other side was asked at all. Keepalive that is built so takes healthy servers for dead.
+# In Node.js, `session.ping()` of node:http2 does not send immediately: the ping is sent at the end
+# of the current event-loop iteration. `socket.write()` does send immediately. If a client pings,
+# starts a timer for the response, and then computes for longer than the timeout, the timer is due
+# before the peer has received the ping. A keepalive that is implemented this way reports healthy
+# servers as failed.
 #
-# seen: on 2026-12-23 with Node.js 20.20.2 and 24.16.0, of a client that works for 500 ms after sending:
+# seen: on 2026-12-23 with Node.js 20.20.2 and 24.16.0, for a client that computes for 500 ms after
+# sending:
 #   20.20.2: a write arrives during the work, a ping after it
 #   24.16.0: a write arrives during the work, a ping after it
 set -euo pipefail

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# @grpc/grpc-js 1.14.7 declares `experimental.createCertificateProviderServerCredentials(caCertificateProvider,
-# identityCertificateProvider, requireClientCertificate)`, and takes them in the other order: the identity first. Given
-# as declared, the server binds its port without an error and never completes a handshake.
+# @grpc/grpc-js 1.14.7 declares
+# `experimental.createCertificateProviderServerCredentials(caCertificateProvider,
+# identityCertificateProvider, requireClientCertificate)`, but its implementation expects the
+# identity provider first. With the providers in the declared order, the server binds its port
+# without an error and never completes a handshake.
 #
 # seen: on 2026-12-23 with @grpc/grpc-js 1.14.7 and Node.js 20.20.2:
 #   CA first, as declared: no connection

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# A patch release of ZooKeeper changes who may ask `exists`: 3.8.3 answers it for a node that the caller may not read, with the
-# node's stat, and 3.8.4 refuses it, as 3.9.2 does. A program that only looks whether such a node is there fails after that upgrade.
-# Needs Java and Maven.
+# A patch release of ZooKeeper changes the permission that `exists` requires. For a node that the
+# client may not read, 3.8.3 returns the node's stat, whereas 3.8.4 and 3.9.2 reject the request. A
+# program that only checks whether such a node exists fails after that upgrade. Requires Java and
+# Maven.
 #
 # seen: on 2026-12-23 with OpenJDK 17:
 #   3.8.3: found
