@@ -1,6 +1,7 @@
 /**
  * Detects direct and indirect import cycles. Type-only imports count too, because a reader of one
- * file in a cycle still has to read them all.
+ * file in a cycle still has to read them all. Biome's `noImportCycles` misses cycles through
+ * `import('./a.js').Type`, and its project scan adds about 3 s of CPU time to `npm test`.
  */
 import { resolveImport } from './rules.js';
 import { findImports } from './source.js';

@@ -11,7 +11,11 @@ import { commentLinesOf, findFunctions, findImports, stripCommentsAndStrings } f
 export const FILE_LINES_MAX = 800;
 export const FUNCTION_LINES_MAX = 70;
 
-/** Checks the length of a file and of its functions. Comment lines do not count. */
+/**
+ * Checks the length of a file and of its functions. Comment lines do not count. Biome's rules
+ * cannot replace this check: they count the lines of block comments, and ignore signatures, the
+ * text of templates, and arrow functions whose body is an expression.
+ */
 export function checkSizes(path: string, source: string): string[] {
   const isComment = commentLinesOf(source);
   const countLines = (start: number, end: number) =>
@@ -78,11 +82,11 @@ function findBannedUses(path: string, text: string, bans: readonly Ban[]): strin
 
 const VAGUE_FILE = /(^|\/)(utils?|helpers?|common|misc|shared|manager)\.\w+$/;
 
+/** Reports a vague file name. Biome checks that file names are in kebab case. */
 export function checkFileName(path: string): string[] {
-  const name = posix.basename(path);
-  if (VAGUE_FILE.test(path))
-    return [`${path}: the file name is too vague; name it after its one responsibility`];
-  return name === name.toLowerCase() ? [] : [`${path}: file names are lower case`];
+  return VAGUE_FILE.test(path)
+    ? [`${path}: the file name is too vague; name it after its one responsibility`]
+    : [];
 }
 
 /** Checks that a file starts with a header comment that states its responsibility. */
@@ -95,7 +99,8 @@ const FOCUSED = /\b(?:it|test|describe|suite)(?:\.\w+)*\.(only|skip|todo|fails|s
 
 /**
  * Reports focused and statically skipped tests. A test that cannot run must skip at run time with a
- * reason: `context.skip('why')`.
+ * reason: `context.skip('why')`. Biome's rules miss `todo`, `fails`, `skipIf`, `runIf` and
+ * `skip.each`.
  */
 export function checkFocusedTests(path: string, source: string): string[] {
   return stripCommentsAndStrings(source)
@@ -125,12 +130,6 @@ function endOfLiteral(code: string, start: number): number {
     else if (']}'.includes(code[i]!) && --depth === 0) return i + 1;
   }
   return code.length;
-}
-
-export function checkDefaultExports(path: string, source: string): string[] {
-  return /\bexport\s+default\b|\bas\s+default\b/.test(stripCommentsAndStrings(source))
-    ? [`${path}: exports by default; give it a name`]
-    : [];
 }
 
 /** Reports files that no entry point imports, directly or indirectly. */

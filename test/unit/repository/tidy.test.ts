@@ -17,7 +17,6 @@ import {
 } from '../../support/tidy/layers.js';
 import {
   checkBannedWords,
-  checkDefaultExports,
   checkDocument,
   checkFileHeader,
   checkFileName,
@@ -126,7 +125,7 @@ describe('the repository', () => {
     expect(runCheck(checkedSources, checkBannedWords)).toEqual([]);
   });
 
-  test('all file names follow the naming rules', () => {
+  test('no file has a vague name', () => {
     expect([...allSources.keys()].flatMap(checkFileName)).toEqual([]);
   });
 
@@ -147,10 +146,6 @@ describe('the repository', () => {
 
   test('no source file applies spread syntax directly to an array or object literal', () => {
     expect(runCheck(allSources, literalSpreadProblems)).toEqual([]);
-  });
-
-  test('the sources have no default exports', () => {
-    expect(runCheck(src, checkDefaultExports)).toEqual([]);
   });
 
   test('every file is reachable from an entry point or a test', () => {
@@ -349,7 +344,6 @@ describe('the convention checks', () => {
 
   test('the checks detect vague file names and missing header comments', () => {
     expect(checkFileName('src/state/utils.ts')).toHaveLength(1);
-    expect(checkFileName('src/state/Apply.ts')).toHaveLength(1);
     expect(checkFileName('src/state/apply.ts')).toEqual([]);
     expect(checkFileHeader('a.ts', "import 'b';")).toHaveLength(1);
     expect(checkFileHeader('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
@@ -381,7 +375,6 @@ describe('the convention checks', () => {
     expect(checkFocusedTests('a.test.ts', "test.only('a')")).toHaveLength(1);
     expect(checkFocusedTests('a.test.ts', "describe.concurrent.skip('a')")).toHaveLength(1);
     expect(checkFocusedTests('a.test.ts', "context.skip('no python here')")).toEqual([]);
-    expect(checkDefaultExports('a.ts', 'export default 1;')).toHaveLength(1);
   });
 
   test('the dead-file check finds unreachable files, even if they import each other', () => {
