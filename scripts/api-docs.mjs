@@ -13,6 +13,7 @@ import { root } from './staleness.mjs';
 const docsToolDir = join(root, 'scripts', 'docs');
 const typedoc = join(docsToolDir, 'node_modules', 'typedoc');
 
+/** @type {import('node:child_process').SpawnSyncOptions} */
 const SPAWN_OPTIONS = { cwd: docsToolDir, stdio: 'inherit' };
 
 function exitOnFailure({ status }) {

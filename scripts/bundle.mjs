@@ -97,7 +97,7 @@ function isExternalToCli(name, importer = '') {
  * `model`, a client command also `sdk`, and a member also `core`. Other modules get small chunks.
  */
 function createCliChunks() {
-  let [startup, commands, sdk] = [];
+  let startup, commands, sdk;
   function buildEnd() {
     const withImports = (ids) => {
       const modules = new Set(ids);

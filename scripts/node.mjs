@@ -89,7 +89,7 @@ function install(dir, version) {
     return;
   }
   rmSync(dir, { recursive: true, force: true });
-  if (error?.code === 'ENOENT')
+  if (error !== undefined && 'code' in error && error.code === 'ENOENT')
     throw new Error(
       `cannot install Node.js ${version} from conda-forge: micromamba was not found. Install micromamba, or pass an executable with --node /path/to/node`,
     );

@@ -56,7 +56,8 @@ function loadDefinitions(packageName, sources) {
   const root = new protobuf.Root();
   root.resolvePath = (_origin, target) => PROTO + target;
   root.loadSync(sources, { alternateCommentMode: true });
-  return root.resolveAll().lookup(packageName).nestedArray;
+  const namespace = /** @type {protobuf.Namespace} */ (root.resolveAll().lookup(packageName));
+  return namespace.nestedArray;
 }
 
 /** Returns all .proto files except that of xDS. */
@@ -91,7 +92,8 @@ function generateTags(definitions) {
 
 /** Returns the names of the tag constants that the sources reference as `tags.MESSAGE_FIELD`. */
 function findUsedTags() {
-  const sources = readdirSync(SOURCES, { recursive: true }).filter((path) => path.endsWith('.ts'));
+  const paths = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' });
+  const sources = paths.filter((path) => path.endsWith('.ts'));
   const texts = sources.map((path) => readFileSync(SOURCES + path, 'utf8'));
   const textsUsingTags = texts.filter((text) => text.includes('gen/tags.js'));
   return new Set(textsUsingTags.flatMap((text) => text.match(/(?<=\btags\.)[A-Z\d_]+/g) ?? []));

@@ -19,7 +19,7 @@ function checkNode() {
     const [, operator, minMajor, minMinor] = /^(\^|>=)(\d+)\.(\d+)/.exec(part);
     return major === Number(minMajor)
       ? minor >= Number(minMinor)
-      : operator === '>=' && major > minMajor;
+      : operator === '>=' && major > Number(minMajor);
   });
   if (isSupported) return;
   throw new Error(

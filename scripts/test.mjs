@@ -33,6 +33,7 @@ Runs the default tier, or the test files of any tier whose paths contain a PATH.
 /** How long the event loop may stay busy after the last test before that counts as a leak. */
 const DRAIN_MS_MAX = 20_000;
 
+/** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const OPTIONS = {
   help: { type: 'boolean', short: 'h' },
   tier: { type: 'string' },
@@ -43,9 +44,11 @@ const OPTIONS = {
   timings: { type: 'boolean' },
 };
 
+/** @type {[name: string, args: string[]][]} */
 const CHECKS = [
   ['format and lint', ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings']],
   ['types', ['node_modules/typescript/bin/tsc', '-p', 'test/tsconfig.json']],
+  ['types of scripts', ['node_modules/typescript/bin/tsc', '-p', 'scripts/tsconfig.json']],
   ['generated code', ['scripts/proto.mjs', '--check']],
 ];
 

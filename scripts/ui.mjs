@@ -69,7 +69,7 @@ async function bundleScript() {
     minify: true,
   });
   await bundle.close();
-  return output.find(({ isEntry }) => isEntry).fileName;
+  return output.find((file) => file.type === 'chunk' && file.isEntry).fileName;
 }
 
 const readSource = (name) => readFileSync(join(UI_SOURCE_DIR, name), 'utf8');

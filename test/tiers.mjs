@@ -64,8 +64,12 @@ export const TIMED_OUT = /^((Test|Hook) timed out in |TIMEOUT: |4 DEADLINE_EXCEE
 /** A 32-bit seed derived from the commit, so that a run with fresh seeds can be repeated. */
 export function commitSeed() {
   try {
-    const options = { cwd: import.meta.dirname, encoding: 'utf8', stdio: 'pipe' };
-    return Number.parseInt(execFileSync('git', ['rev-parse', 'HEAD'], options).slice(0, 8), 16);
+    const commit = execFileSync('git', ['rev-parse', 'HEAD'], {
+      cwd: import.meta.dirname,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
+    return Number.parseInt(commit.slice(0, 8), 16);
   } catch {
     // Not a git checkout.
     return FIXED_SEED + 1_000;

@@ -40,8 +40,7 @@ function packFullPackage(manifest, outDir) {
 }
 
 function packClient(manifest, outDir) {
-  const isClientExport = ([name]) => !SERVER_ONLY_EXPORTS.includes(name);
-  const exports = Object.fromEntries(Object.entries(manifest.exports).filter(isClientExport));
+  const exports = omit(manifest.exports, SERVER_ONLY_EXPORTS);
   const entries = Object.values(exports).filter(({ types }) => types !== undefined);
   const getEntryPaths = (kind) => entries.map((entry) => join(root, entry[kind]));
   const runtimeImports = collectDependencies(getEntryPaths('default'));

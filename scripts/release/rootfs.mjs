@@ -28,8 +28,11 @@ const APT_NO_CACHE_CONFIG = [
 
 /** Runs a command and returns its stdout. Throws if the command fails. */
 export function run(command, args, env = process.env) {
-  const options = { encoding: 'utf8', env, maxBuffer: 64 * 1024 * 1024 };
-  const { status, stdout, stderr, error } = spawnSync(command, args, options);
+  const { status, stdout, stderr, error } = spawnSync(command, args, {
+    encoding: 'utf8',
+    env,
+    maxBuffer: 64 * 1024 * 1024,
+  });
   if (status === 0) return stdout;
   throw error ?? new Error(`${command} ${args.join(' ')}:\n${stdout}${stderr}`.slice(-4_000));
 }

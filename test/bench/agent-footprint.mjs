@@ -16,6 +16,7 @@ import {
   endEverything,
   endOnSignals,
   freePorts,
+  getPort,
   makeTempDir,
   start,
   until,
@@ -71,7 +72,8 @@ async function subscribe(port, service, signal) {
   const url = `http://127.0.0.1:${port}/v1/health/service/${service}?passing`;
   const readIndex = async () => {
     const response = await fetch(url);
-    return (await response.json()).length === 1 && response.headers.get('x-consul-index');
+    const instances = /** @type {unknown[]} */ (await response.json());
+    return instances.length === 1 && response.headers.get('x-consul-index');
   };
   const index = await until(() => readIndex().catch(() => false), `${service} is passing`);
   fetch(`${url}&index=${index}&wait=4m`, { signal }).catch(() => {});
@@ -94,7 +96,7 @@ async function measure({ child, port }) {
 endOnSignals();
 const backend = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
 await once(backend, 'listening');
-writeServices(backend.address().port);
+writeServices(getPort(backend));
 const cluster = await startCluster();
 try {
   const rollcall = await measure(await startRollcallAgent(String(cluster.endpoints)));

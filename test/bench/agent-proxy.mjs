@@ -155,11 +155,11 @@ try {
   ]);
   await waitUntilServing(backend, backends[0]);
   for (const port of backends) await client.register('web', { address: '127.0.0.1', port });
-  const results = Object.keys(PROXIES).map((name) => [name, []]);
+  const results = Object.keys(PROXIES).map((name) => ({ name, list: [] }));
   for (let round = 0; round < rounds; round++)
-    for (const [name, list] of results)
+    for (const { name, list } of results)
       list.push(await measure(PROXIES[name], { backends, endpoints: cluster.endpoints }));
-  console.table(Object.fromEntries(results.map(([name, list]) => [name, getMedians(list)])));
+  console.table(Object.fromEntries(results.map(({ name, list }) => [name, getMedians(list)])));
 } finally {
   await client.close();
   await endEverything();

@@ -25,6 +25,7 @@ export async function age({ pid, child }) {
     socket.onerror = reject;
   });
   for (let id = 1; id <= COLLECTIONS; id++) {
+    /** @type {Promise<void>} */
     const collected = new Promise((resolve) => {
       socket.onmessage = ({ data }) => JSON.parse(data).id === id && resolve();
     });

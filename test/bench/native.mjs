@@ -33,12 +33,15 @@ export async function runNative(name, args, metered = (work) => work()) {
  * Starts a native generator, and resolves when it is connected. Some generators run until their
  * results are requested, others until they finish. The caller must end it.
  */
-export async function startNative(name, args, { namespaces } = {}) {
+export async function startNative(name, args, { namespaces = false } = {}) {
   if (!compiled.has(name)) compiled.set(name, compile(name));
   const file = await compiled.get(name);
+  /** @type {[string, string[]]} */
   const command = [file, args.map(String)];
-  const options = { stdio: 'pipe', detached: true };
-  const child = start(...(namespaces ? inOwnNetwork(...command) : command), options);
+  const child = start(...(namespaces ? inOwnNetwork(...command) : command), {
+    stdio: 'pipe',
+    detached: true,
+  });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const next = () => readJsonLine(child, lines);
   return {

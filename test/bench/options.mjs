@@ -63,6 +63,7 @@ const SETTING_FLAGS = {
   changes: parsePositiveNumber,
 };
 
+/** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const OPTIONS = {
   ...Object.fromEntries(Object.keys(SETTING_FLAGS).map((name) => [name, { type: 'string' }])),
   baseline: { type: 'string' },
@@ -118,7 +119,8 @@ function parseSettings(values) {
  * Returns the defaults that `--compare` implies. Only a full comparison writes the performance
  * document, so that a partial run cannot overwrite it.
  */
-function compareDefaults({ case: text, quick, apart }, names) {
+function compareDefaults(values, names) {
+  const { case: text, quick, apart } = values;
   const isFullComparison =
     names.length === 0 && text === undefined && apart === undefined && !quick;
   return {

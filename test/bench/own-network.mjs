@@ -29,6 +29,8 @@ exec "$@"
 /**
  * Wraps a command to run in a new network namespace, and returns the command and arguments to
  * spawn. The PID stays the same.
+ *
+ * @returns {[command: string, args: string[]]}
  */
 export function inOwnNetwork(command, args) {
   return ['unshare', ['--net', 'sh', '-c', SCRIPT, 'sh', command, ...args]];

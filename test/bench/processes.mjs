@@ -17,24 +17,30 @@ const tempDirs = new Set();
 
 /**
  * Spawns a tracked child process. Its stdin is a pipe that closes when this process exits, which
- * lets the child exit too.
+ * lets the child exit too. `errorText` holds the end of its stderr, and `ended` resolves when it
+ * has exited.
+ *
+ * @param {string} command
+ * @param {string[]} args
+ * @param {import('node:child_process').SpawnOptions} [options]
  */
 export function start(command, args, options = {}) {
-  const child = spawn(command, args, { stdio: ['pipe', 'ignore', 'pipe'], ...options });
+  const spawned = spawn(command, args, { stdio: ['pipe', 'ignore', 'pipe'], ...options });
+  const child = Object.assign(spawned, { errorText: '' });
   running.add(child);
   child.stdin?.on('error', () => {});
-  child.errorText = '';
   child.stderr?.setEncoding('utf8').on('data', (text) => {
     child.errorText = (child.errorText + text).slice(-ERROR_BYTES_MAX);
   });
-  child.ended = new Promise((resolve) => {
+  /** @type {Promise<{ code: number | null, signal: string | null }>} */
+  const ended = new Promise((resolve) => {
     child.once('error', (error) => {
       child.errorText = error.message;
       resolve({ code: -1, signal: null });
     });
     child.once('exit', (code, signal) => resolve({ code, signal }));
   }).finally(() => running.delete(child));
-  return child;
+  return Object.assign(child, { ended });
 }
 
 /** Signals a child and resolves when it has exited. Escalates to SIGKILL after `STOP_MS_MAX`. */
@@ -75,12 +81,21 @@ function isInMemory(dir) {
   }
 }
 
+/**
+ * Returns the port of a listening TCP server.
+ *
+ * @param {import('node:net').Server} server
+ */
+export function getPort(server) {
+  return /** @type {import('node:net').AddressInfo} */ (server.address()).port;
+}
+
 /** Returns `count` free ports. All are bound at the same time, so that they are distinct. */
 export async function freePorts(count) {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   const listening = (server) => new Promise((resolve) => server.once('listening', resolve));
   await Promise.all(servers.map(listening));
-  const ports = servers.map((server) => server.address().port);
+  const ports = servers.map(getPort);
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
 }

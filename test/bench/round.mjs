@@ -23,7 +23,11 @@ import { readProfile, timesByFile } from './profile.mjs';
 const SHAPES = ['1x1', '100x1'];
 const SECONDS = 4;
 const TRACED_SECONDS = 1;
-/** Maps profile locations to stages. The first matching pattern wins. */
+/**
+ * Maps profile locations to stages. The first matching pattern wins.
+ *
+ * @type {[pattern: RegExp, stage: string][]}
+ */
 const STAGES = [
   [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'protocol adapters'],
   [/^dist\/.*\/?(server)\//, 'server'],
@@ -48,7 +52,7 @@ const { metered } = await import('./usage.mjs');
  * Runs one load against a fresh cluster. `observe(system, work)` returns its measurements taken
  * while `work` ran.
  */
-async function runUnderLoad(shape, { profile, seconds }, observe) {
+async function runUnderLoad(shape, { profile = undefined, seconds }, observe) {
   const [connections, depth] = shape.split('x').map(Number);
   const system = await startSystem('rollcall', { profile });
   try {

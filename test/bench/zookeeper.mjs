@@ -14,7 +14,7 @@ export async function zooKeeperPorts(system) {
 }
 
 /** Runs the load generator. `amount` is a number of requests, or a duration such as `5s`. */
-export async function load({ system, kind, connections, depth, amount, metered }) {
+export async function load({ system, kind, connections, depth, amount, metered = undefined }) {
   const args = [await zooKeeperPorts(system), kind, connections, depth, VALUE.length, amount];
   return runNative('zookeeper-load', args, metered);
 }

@@ -38,13 +38,15 @@ function startMembers(image, dir) {
   const network = `127.${16 + Math.floor(Math.random() * 200)}.${Math.floor(Math.random() * 250)}`;
   const hosts = members.map(([name], i) => `${network}.${i + 1} ${name}\n`);
   appendFileSync(join(image.root, 'etc/hosts'), hosts.join(''));
-  const start = ([name, service]) => {
+  const [uid, gid] = image.user.split(':').map(Number);
+  const containers = new Map();
+  for (const [name, service] of members) {
     const data = join(dir, `data-${name}`);
     mkdirSync(data, { mode: 0o700 });
-    chownSync(data, ...image.user.split(':').map(Number));
-    return [name, new Container(image, service, data)];
-  };
-  return new Map(members.map(start));
+    chownSync(data, uid, gid);
+    containers.set(name, new Container(image, service, data));
+  }
+  return containers;
 }
 
 async function waitUntil(condition) {

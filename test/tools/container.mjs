@@ -35,8 +35,10 @@ export class Container {
     // The container's first process is PID 1 in a new PID namespace.
     const namespaceFlags = ['--mount', '--pid', '--fork', '--kill-child=KILL'];
     const command = ['/bin/sh', '-ec', steps.join('\n'), 'container', ...entrypoint, ...cmd];
-    const options = { env: this.#env, stdio: ['ignore', 'pipe', 'pipe'] };
-    this.#process = spawn('/usr/bin/unshare', [...namespaceFlags, ...command], options);
+    this.#process = spawn('/usr/bin/unshare', [...namespaceFlags, ...command], {
+      env: this.#env,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     for (const stream of [this.#process.stdout, this.#process.stderr])
       stream.setEncoding('utf8').on('data', (text) => {
         this.log += text;
@@ -48,8 +50,10 @@ export class Container {
     const { root, user } = this.#image;
     const enter = ['--target', String(this.#initPid), '--mount', '--pid'];
     const args = [...enter, 'chroot', `--userspec=${user}`, root, ...command];
-    const options = { env: this.#env, encoding: 'utf8' };
-    const { status, stdout, stderr } = spawnSync('/usr/bin/nsenter', args, options);
+    const { status, stdout, stderr } = spawnSync('/usr/bin/nsenter', args, {
+      env: this.#env,
+      encoding: 'utf8',
+    });
     return { code: status, out: stdout + stderr };
   }
 

@@ -8,9 +8,8 @@ import { parseArgs } from 'node:util';
 import { buildPrograms, readNumber, runNode } from './programs.mjs';
 
 function main() {
-  const stringOption = { type: 'string' };
   const { values } = parseArgs({
-    options: { minutes: stringOption, seed: stringOption, target: stringOption },
+    options: { minutes: { type: 'string' }, seed: { type: 'string' }, target: { type: 'string' } },
   });
   const minutes = readNumber(values.minutes ?? '2', 'minutes');
   const seed = readNumber(values.seed ?? String(1 + (Date.now() % 1_000_000)), 'seed');

@@ -31,9 +31,17 @@ function readNumber(text, name) {
 }
 
 function readOptions() {
-  const names = ['seed', 'seeds', 'first', 'minutes', 'jobs', 'scenario'];
-  const options = Object.fromEntries(names.map((name) => [name, { type: 'string' }]));
-  const { values } = parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } });
+  const { values } = parseArgs({
+    options: {
+      seed: { type: 'string' },
+      seeds: { type: 'string' },
+      first: { type: 'string' },
+      minutes: { type: 'string' },
+      jobs: { type: 'string' },
+      scenario: { type: 'string' },
+      help: { type: 'boolean', short: 'h' },
+    },
+  });
   const { help, scenario, ...flagValues } = values;
   if (help) return undefined;
   if (scenario !== undefined && !['checks', 'storm', 'lost-writes'].includes(scenario))

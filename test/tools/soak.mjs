@@ -15,9 +15,8 @@ import { root } from '../../scripts/staleness.mjs';
 const COPIED_PATHS = ['dist', 'proto', 'package.json'];
 
 function readOptions() {
-  const stringOption = { type: 'string' };
   const { values } = parseArgs({
-    options: { minutes: stringOption, seed: stringOption, members: stringOption },
+    options: { minutes: { type: 'string' }, seed: { type: 'string' }, members: { type: 'string' } },
   });
   const randomSeed = String(1 + Math.floor(Math.random() * 1_000_000));
   const { minutes = '3', seed = randomSeed, members = '3' } = values;

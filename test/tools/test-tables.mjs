@@ -71,7 +71,7 @@ function parseRowCodes(titles) {
  * Counts the passed, failed and skipped tests in a row's files. `isOfRow` can exclude tests that
  * belong to other rows.
  */
-export function countRowResults({ files }, results, isOfRow = () => true) {
+export function countRowResults({ files }, results, isOfRow = (_test, _fileTests) => true) {
   const missingFileResult = [{ state: 'failed', codes: [] }];
   const tests = files.flatMap((file) => {
     const fileTests = results.get(file) ?? missingFileResult;

@@ -21,9 +21,13 @@ const TEST = 'test/compat/zookeeper/differ.test.ts';
 const POM = join(root, 'test/support/programs/zookeeper/suites/pom.xml');
 
 function readOptions() {
-  const stringOption = { type: 'string' };
-  const options = { requests: stringOption, seed: stringOption, zookeeper: { type: 'boolean' } };
-  const { values } = parseArgs({ options });
+  const { values } = parseArgs({
+    options: {
+      requests: { type: 'string' },
+      seed: { type: 'string' },
+      zookeeper: { type: 'boolean' },
+    },
+  });
   const randomSeed = String(1 + Math.floor(Math.random() * 1_000_000));
   return {
     requests: readNumber(values.requests ?? '100000', 'requests'),

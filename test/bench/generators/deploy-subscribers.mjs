@@ -48,7 +48,7 @@ function subscribe(address, { kind, path, message }, changes) {
     const onMessage = (bytes) => {
       if (recipients !== undefined) return forEachChangeNumber(bytes, onChange);
       if (bytes.length >= LARGE_BYTES) lastLargeMessageMs = monotonicMs();
-      resolve();
+      resolve(undefined);
     };
     const onClose = () => {
       closedCount++;

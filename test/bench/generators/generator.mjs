@@ -11,7 +11,8 @@ import { end, start } from '../processes.mjs';
 const NICENESS = 10;
 
 /** Starts a generator process and returns the parent's handle to it. */
-export function startGenerator(file, { profile, namespaces } = {}) {
+export function startGenerator(file, { profile = undefined, namespaces = false } = {}) {
+  /** @type {[string, string[]]} */
   const command = [process.execPath, [...profileFlags(profile), file]];
   const child = start(...(namespaces ? inOwnNetwork(...command) : command), {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

@@ -50,7 +50,7 @@ function sharedConnections() {
  * Makes one gRPC call and resolves when it ends, whatever the outcome. With `isRead` false, the
  * response is never read and stays in the member's send buffer.
  */
-async function call(connection, { path }, message, { isRead = true, endsAfter } = {}) {
+async function call(connection, { path }, message, { isRead = true, endsAfter = undefined } = {}) {
   const headers = { ':method': 'POST', ':path': path, authorization: `Bearer ${token}` };
   const grpcHeaders = { 'content-type': 'application/grpc', te: 'trailers' };
   try {

@@ -44,7 +44,7 @@ export class GrpcStream {
    * the connection. The buffer passed to `onMessage` is valid only during that callback. `onClose`
    * is called once, when the call or its connection ends.
    */
-  constructor(address, path, { onReady, onMessage, onClose }) {
+  constructor(address, path, { onReady = undefined, onMessage, onClose }) {
     const [host, port] = address.split(':');
     const onread = { buffer: readBuffer, callback: (length) => this.#onRead(length) };
     this.#onMessage = onMessage;
@@ -102,6 +102,7 @@ export class GrpcStream {
     }
   }
 
+  /** Handles the bytes of one read. Returns true, because false would pause the socket. */
   #onRead(length) {
     const bytes = append(this.#partialFrame, readBuffer.subarray(0, length));
     let offset = 0;
@@ -113,6 +114,7 @@ export class GrpcStream {
       offset = end;
     }
     this.#partialFrame = copyRest(bytes, offset);
+    return true;
   }
 
   #onFrame(type, flags, streamId, payload) {

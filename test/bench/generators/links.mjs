@@ -1,6 +1,7 @@
 /** TCP proxies that add latency between members, to simulate machines in different zones. */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
+import { getPort } from '../processes.mjs';
 import { serveSteps } from './generator.mjs';
 
 /**
@@ -19,7 +20,7 @@ async function startDelayProxy(port, delayMs) {
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
-  return server.address().port;
+  return getPort(server);
 }
 
 /**

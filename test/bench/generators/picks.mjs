@@ -4,8 +4,8 @@ import { serveSteps } from './generator.mjs';
 
 const ROUNDS = 5;
 
-async function run({ endpoints, ...request }) {
-  const client = connect(endpoints);
+async function run(request) {
+  const client = connect(request.endpoints);
   try {
     return { nanoseconds: await measure(client, request) };
   } finally {
@@ -13,6 +13,7 @@ async function run({ endpoints, ...request }) {
   }
 }
 
+/** @param {ReturnType<typeof connect>} client */
 async function measure(client, { service, instances, picks, accounted }) {
   const discovery = await client.discover(service).ready({ min: instances });
   const pickOnce = accounted ? () => discovery.acquire()[Symbol.dispose]() : () => discovery.pick();

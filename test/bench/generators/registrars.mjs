@@ -27,6 +27,7 @@ Socket.prototype.connect = function (...args) {
 };
 
 async function openSdk({ sdk, endpoints, discover = 0, credentials }, number) {
+  /** @type {typeof import('../../../dist/client/index.js')} */
   const { connect } = await import(sdk);
   const client = connect(endpoints, {
     timeoutMs: TIMEOUT_MS,

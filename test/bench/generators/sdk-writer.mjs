@@ -8,11 +8,13 @@ import { ownCpu, quantile, serveSteps } from './generator.mjs';
 const NODES = 100;
 const TIMED_EVERY = 16;
 
+/** @type {import('../../../dist/client/index.js').Client} */
 let client;
 let paths;
 let value;
 
 async function open({ sdk, endpoints, id, bytes }) {
+  /** @type {typeof import('../../../dist/client/index.js')} */
   const { connect } = await import(sdk);
   // Disable member discovery, so that the client stays on the given member and leader and followers
   // can be measured separately.

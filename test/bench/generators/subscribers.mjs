@@ -128,6 +128,7 @@ function fail(error) {
   wake();
 }
 
+/** @returns {Promise<void>} */
 function until(condition) {
   return new Promise((resolve, reject) => {
     wake = () => {

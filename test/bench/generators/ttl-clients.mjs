@@ -31,7 +31,7 @@ const RETRY_JITTER_MS = 1_000;
 /** Each opener registers an instance, and returns a function that sends a heartbeat to a member. */
 const OPENERS = { zookeeper: openZooKeeper, rest: openRest, consul: openConsul };
 
-async function run({ members, count, credentials = {} }) {
+async function run({ members, count, credentials = { tls: undefined } }) {
   for (const [protocol, open] of Object.entries(OPENERS)) {
     const addresses = members.map((member) => member[protocol]);
     for (let i = 0; i < count; i++) {
@@ -91,7 +91,7 @@ function createHttpClient({ tls: tlsOptions, token }) {
       call.on('error', reject).on('timeout', () => call.destroy());
       call.on('response', (response) => {
         response.resume();
-        if (response.statusCode < 300) resolve();
+        if (response.statusCode < 300) resolve(undefined);
         else reject(new Error(`PUT ${path} returned status ${response.statusCode}`));
       });
       call.end(JSON.stringify(body));
@@ -108,7 +108,8 @@ async function openZooKeeper(firstAddress, { service, id, port }, { tls: tlsOpti
       throw error;
     });
   const connect = async (address) => {
-    socket = (tlsOptions ? tls : net).connect({ ...parseAddress(address), ...tlsOptions });
+    const options = { ...parseAddress(address), ...tlsOptions };
+    socket = tlsOptions ? tls.connect(options) : net.connect(options);
     socket.on('error', () => {});
     session = readSession(await send(encodeConnect(session)));
   };

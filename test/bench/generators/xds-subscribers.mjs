@@ -82,6 +82,7 @@ async function open({ api, addresses, service, count }) {
   await untilDelivered();
 }
 
+/** @returns {Promise<void>} */
 function untilDelivered() {
   return new Promise((resolve, reject) => {
     wake = () => {

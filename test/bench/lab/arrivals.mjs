@@ -14,7 +14,7 @@ export function generateArrivals({ rate, startMs, signal }, sendRequest) {
     const getDueMs = createSchedule(rate, nowMs() - startMs);
     let sent = 0;
     const tick = () => {
-      if (signal.aborted) return resolve();
+      if (signal.aborted) return resolve(undefined);
       const sinceMs = nowMs() - startMs;
       for (;;) {
         const dueMs = getDueMs(sent);

@@ -61,4 +61,4 @@ await waitForMessage('stop');
 stopController.abort();
 await arrivalsDone;
 await Promise.all(inFlight);
-process.send({ type: 'done', ...records.all, notes }, () => process.exit(0));
+process.send({ type: 'done', ...records.all, notes }, undefined, undefined, () => process.exit(0));

@@ -16,6 +16,12 @@ const RECOVERED_SHARE = 0.5;
 /** Scheduling lag above which the latencies measure the load process rather than the servers. */
 const LAG_MS_MAX = 10;
 
+/**
+ * The columns of the recorded requests. A table of attempts has only `atMs` and `slot`.
+ *
+ * @typedef {Record<'atMs' | 'latencyMs' | 'lagMs' | 'slot' | 'isOk', number[]>} Table
+ */
+
 export function measure({ seen, marks, slots }, { scenario, contender, seconds }) {
   const requests = concatColumns(seen.map(({ requests }) => requests));
   const attempts = concatColumns(seen.map(({ attempts }) => attempts));
@@ -49,13 +55,16 @@ export function measure({ seen, marks, slots }, { scenario, contender, seconds }
   };
 }
 
-/** Concatenates the columns of several tables. */
+/**
+ * Concatenates the columns of several tables.
+ *
+ * @returns {Table}
+ */
 function concatColumns(tables) {
   const present = tables.filter((table) => table !== undefined);
   const names = Object.keys(present[0] ?? {});
-  return Object.fromEntries(
-    names.map((name) => [name, present.flatMap((table) => Array.from(table[name]))]),
-  );
+  const concat = (name) => [name, present.flatMap((table) => Array.from(table[name]))];
+  return Object.fromEntries(names.map(concat));
 }
 
 /** Returns the request count, failure count and success rate, excluding the warm-up. */

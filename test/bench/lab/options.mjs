@@ -22,13 +22,13 @@ Compares load balancers in each scenario, with real servers, a real cluster and 
   --no-build          use dist/ as it is
 `;
 
-const stringOption = (value) => ({ type: 'string', default: value });
+/** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const OPTIONS = {
-  policies: stringOption(NAMES.join()),
-  scenarios: stringOption(names.join()),
-  rate: stringOption('2000'),
-  seconds: stringOption('20'),
-  servers: stringOption('10'),
+  policies: { type: 'string', default: NAMES.join() },
+  scenarios: { type: 'string', default: names.join() },
+  rate: { type: 'string', default: '2000' },
+  seconds: { type: 'string', default: '20' },
+  servers: { type: 'string', default: '10' },
   json: { type: 'string' },
   'no-build': { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },

@@ -18,6 +18,7 @@ FILE is what \`node test/bench/lab/main.mjs --json FILE\` has written.
   --contender NAME    contender to plot (default: p2c-ewma)
   --out DIR           output directory (default: docs/img/balancing)
 `;
+/** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const OPTIONS = {
   contender: { type: 'string', default: 'p2c-ewma' },
   out: { type: 'string', default: join(root, 'docs', 'img', 'balancing') },

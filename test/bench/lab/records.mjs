@@ -41,7 +41,7 @@ export class Records {
   #reasons = new Map();
 
   /** Records a finished request. `error` is undefined if it succeeded. */
-  request({ atMs, latencyMs, lagMs, slot = NO_SERVER, error }) {
+  request({ atMs, latencyMs, lagMs, slot = NO_SERVER, error = undefined }) {
     if (atMs < 0) return;
     const request = this.#request;
     request.atMs.push(atMs);

@@ -7,6 +7,9 @@ const formatSeconds = (value) => {
 };
 const formatRatio = (value) => (Number.isFinite(value) ? value.toFixed(2) : '–');
 
+/** @typedef {ReturnType<typeof import('./measure.mjs').measure>} Result */
+
+/** @type {[title: string, format: (result: Result) => string][]} */
 const COLUMNS = [
   ['contender', ({ contender }) => contender],
   ['requests', ({ requests }) => String(requests)],

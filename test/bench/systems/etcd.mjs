@@ -83,7 +83,8 @@ async function planMembers(dir, mapPeerPorts) {
  * Builds a member's configuration. `advertisedPort` is the peer port at which the other members
  * reach it.
  */
-function planMember(dir, name, [client, peer, advertisedPort = peer]) {
+function planMember(dir, name, ports) {
+  const [client, peer, advertisedPort = peer] = ports;
   const url = (port) => `http://127.0.0.1:${port}`;
   const flags = {
     '--name': name,

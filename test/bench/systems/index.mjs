@@ -46,7 +46,8 @@ const DELAY_PROXY_PROGRAM = fileURLToPath(new URL('../generators/links.mjs', imp
 let delayProxies;
 
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
-export function startSystem(name, { dir, profile, marks, apart, baseline, listeners, isSecured }) {
+export function startSystem(name, options) {
+  const { dir, profile, marks, apart, baseline, listeners, isSecured } = options;
   if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
   return STARTERS[name]({

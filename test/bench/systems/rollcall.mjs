@@ -48,13 +48,17 @@ async function loadBuild(checkout) {
   const toPath = (file) => resolve(checkout, 'dist', file);
   const toUrl = (file) => pathToFileURL(toPath(file)).href;
   const sdk = toUrl('client/index.js');
+  /** @type {typeof import('../../../dist/client/index.js')} */
+  const { connect } = await import(sdk);
+  /** @type {typeof import('../../../dist/cli/member/process-tuning.js')} */
+  const { MEMBER_ENVIRONMENT } = await import(toUrl('cli/member/process-tuning.js'));
   return {
     main: toPath('command/main.js'),
     /** The unbundled entry point, whose CPU profiles name the individual source files. */
     unbundledMain: toPath('cli/main.js'),
     sdk,
-    connect: (await import(sdk)).connect,
-    environment: (await import(toUrl('cli/member/process-tuning.js'))).MEMBER_ENVIRONMENT,
+    connect,
+    environment: MEMBER_ENVIRONMENT,
   };
 }
 
@@ -75,7 +79,7 @@ async function planMembers({ dir, listeners }, mapPeerPorts) {
  * Builds a member's configuration. `clusterFlags` holds the flags with which it bootstraps or joins the
  * cluster.
  */
-function planMember({ dir, name, listeners, ports, clusterFlags }) {
+function planMember({ dir, name, listeners, ports, clusterFlags = undefined }) {
   const [client, peer, http, zooKeeperPort, consulPort, xdsPort] = ports;
   const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort, xds: xdsPort };
   const flags = {
@@ -106,6 +110,8 @@ function planMember({ dir, name, listeners, ports, clusterFlags }) {
     zooKeeperPort,
     consulAddress,
     xdsAddress: `127.0.0.1:${xdsPort}`,
+    /** @type {ReturnType<typeof start> | undefined} */
+    child: undefined,
   };
 }
 
@@ -116,11 +122,13 @@ class Rollcall {
     get: unaryCall(services.Tree.Get.path, 'GetRequest', { path: NODE }),
   };
   #dir;
+  /** @type {Awaited<ReturnType<typeof loadBuild>>} */
   #build;
   #listeners;
   #profile;
   #marks;
   #members;
+  /** @type {import('../../../dist/client/index.js').Client} */
   #client;
   #isSecured;
   /** The administrator's client options, if the cluster is secured. */
@@ -133,7 +141,7 @@ class Rollcall {
     this.#dir = dir;
     this.#profile = profile;
     this.#marks = marks;
-    this.#members = plans.map((plan) => ({ ...plan, child: undefined }));
+    this.#members = plans;
   }
 
   get members() {

@@ -49,7 +49,11 @@ async function registerInstances(system) {
     const response = await fetch(`${url}/v1/agent/service/register`, request);
     if (!response.ok) throw new Error(`cannot register an instance: ${await response.text()}`);
   }
-  const isListed = async () => (await (await fetch(`${url}${PATH}`)).json()).length === INSTANCES;
+  const isListed = async () => {
+    const response = await fetch(`${url}${PATH}`);
+    const instances = /** @type {unknown[]} */ (await response.json());
+    return instances.length === INSTANCES;
+  };
   await until(isListed, 'all instances are listed');
 }
 

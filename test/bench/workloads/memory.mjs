@@ -39,7 +39,7 @@ export const restart = {
 
 const restartGoal = (count) => (count === 1_000_000 ? '≤ 6000 ms' : undefined);
 
-function restartCase({ count, label, goal, restart: restartMembers }) {
+function restartCase({ count, label, goal = undefined, restart: restartMembers }) {
   return {
     label: `${count} nodes, ${label}`,
     unit: 'ms',

@@ -22,7 +22,8 @@ function createWorkload(kind, shapes) {
   };
 }
 
-async function measure({ system, settings, metered, ...shape }) {
+async function measure({ system, settings, metered, kind, connections, depth }) {
+  const shape = { kind, connections, depth };
   await warmUp({ system, settings, ...shape });
   const result = await load({ system, ...shape, amount: `${settings.seconds}s`, metered });
   const { perSecond, errors, openedMs, done, ...rest } = result;

@@ -3,6 +3,7 @@
  * instance list from the resolver of `rollcall/grpc`. grpc-js has retries with one overall
  * deadline, but no per-attempt timeout.
  */
+import { promisify } from 'node:util';
 import { credentials, makeGenericClientConstructor } from '@grpc/grpc-js';
 import { connect } from '../../../../dist/client/index.js';
 import { installResolver } from '../../../../dist/integrations/grpc/index.js';
@@ -41,8 +42,7 @@ async function openClient(target, serviceConfig, trackAttempt) {
   const caller = new Caller(target, credentials.createInsecure(), {
     'grpc.service_config': JSON.stringify(serviceConfig),
   });
-  const ready = (done) => caller.waitForReady(Date.now() + 10_000, done);
-  await new Promise((resolve, reject) => ready((e) => (e === undefined ? resolve() : reject(e))));
+  await promisify(caller.waitForReady).call(caller, Date.now() + 10_000);
   return { request: () => sendCall(caller, trackAttempt) };
 }
 
