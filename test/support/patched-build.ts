@@ -79,7 +79,7 @@ export function olderBuildPatches(): SourcePatch[] {
  * no longer matches the source lines.
  */
 function isUnbundledModule(path: string): boolean {
-  return !path.endsWith('.map') && path !== join(ROOT, 'dist', 'command');
+  return !/\.(map|d\.ts)$/.test(path) && path !== join(ROOT, 'dist', 'command');
 }
 
 /**
