@@ -12,13 +12,14 @@ import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { resolveBalancingConfig } from '../../dist/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../dist/client/discovery/load-balancer.js';
 import { systemRandom } from '../../dist/lib/system-random.js';
-import { FIELD_DEFAULTS } from '../../dist/model/instance.js';
 import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];
 const ROUNDS = 9;
 /** Duration of one round, which is long compared with the clock's resolution. */
 const ROUND_MS = 20;
+/** Duration at which a batch of calls stops growing. */
+const BATCH_MS = 1;
 /** Requests in flight per instance, so that no instance is picked just for being idle. */
 const ACTIVE = 2;
 const KEYS = Array.from({ length: 4096 }, (_, i) => ({ key: `customer/${i}/orders` }));
@@ -34,17 +35,27 @@ const time = {
   defer: () => () => {},
 };
 
-/** @returns {import('../../dist/model/instance.js').Instance} */
+/**
+ * Creates an instance from one literal. Instances that are created by spreading defaults are much
+ * slower to read, which would dominate the measurements.
+ *
+ * @returns {import('../../dist/model/instance.js').Instance}
+ */
 function createInstance(i) {
   const address = `10.0.${i >> 8}.${i & 255}`;
   return {
-    ...FIELD_DEFAULTS,
     service: 's',
     id: `${address}-8080`,
     address,
     port: 8080,
+    ports: {},
+    protocol: 'http',
+    basePath: '',
     url: `http://${address}:8080`,
     weight: 100,
+    zone: '',
+    tags: {},
+    state: 'UP',
     registeredAt: 0,
     sequence: i,
     revision: i,
@@ -77,9 +88,11 @@ function measure(run) {
     const start = performance.now();
     let calls = 0;
     while (performance.now() - start < ROUND_MS) {
+      const batchStart = performance.now();
       for (let i = 0; i < batch; i++) run(calls + i);
       calls += batch;
-      batch = Math.min(1024, batch * 2);
+      // Batches amortize the cost of reading the clock. Slow calls would only overrun the round.
+      if (performance.now() - batchStart < BATCH_MS) batch = Math.min(1024, batch * 2);
     }
     if (round > 0) rounds.push(((performance.now() - start) * 1e6) / calls);
   }
