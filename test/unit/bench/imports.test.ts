@@ -1,6 +1,6 @@
 /**
- * Tests that every name that a script imports from the built code exists. The scripts are not
- * type-checked, so nothing else would catch this.
+ * Tests that every name that a script imports from the built code exists. Unlike the type check of
+ * the scripts, it loads the modules, and also covers docs/examples.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
