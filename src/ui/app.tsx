@@ -3,25 +3,27 @@
  * current, and any errors that block actions.
  */
 import { useLayoutEffect } from 'preact/hooks';
-import { ActiveConfirmDialog } from './confirm-dialog.js';
-import { ErrorBanners } from './error-banners.js';
-import { EventsPage } from './events-page.js';
-import { lazy } from './lazy.js';
-import { issueCount, OverviewPage } from './overview-page.js';
+import { ActiveConfirmDialog } from './components/confirm-dialog.js';
+import { lazy } from './components/lazy.js';
+import { ToastList } from './components/toasts.js';
+import { canAct, frame, isLive, viewError } from './data/view-feed.js';
+import { ErrorBanners } from './layout/error-banners.js';
+import { SignIn } from './layout/sign-in.js';
+import { Tabs, TopBar } from './layout/top-bar.js';
+import { EventsPage } from './pages/events-page.js';
+import { issueCount, OverviewPage } from './pages/overview-page.js';
+import { SearchPage } from './pages/search-page.js';
+import { ServicesPage } from './pages/services/service-list-page.js';
 import { buildHref, currentRoute, type Page } from './router.js';
-import { SearchPage } from './search-page.js';
-import { ServicesPage } from './service-list-page.js';
-import { SignIn } from './sign-in.js';
-import { ToastList } from './toasts.js';
-import { Tabs, TopBar } from './top-bar.js';
-import { canAct, frame, isLive, viewError } from './view-feed.js';
 
-const ClusterPage = lazy(async () => (await import('./cluster-page.js')).ClusterPage);
-const DocsPage = lazy(async () => (await import('./docs-page.js')).DocsPage);
-const HostPage = lazy(async () => (await import('./host-page.js')).HostPage);
-const HostsPage = lazy(async () => (await import('./host-list-page.js')).HostsPage);
-const ServicePage = lazy(async () => (await import('./service-detail-page.js')).ServicePage);
-const TreePage = lazy(async () => (await import('./node-browser-page.js')).TreePage);
+const ClusterPage = lazy(async () => (await import('./pages/cluster-page.js')).ClusterPage);
+const DocsPage = lazy(async () => (await import('./pages/docs-page.js')).DocsPage);
+const HostPage = lazy(async () => (await import('./pages/hosts/host-page.js')).HostPage);
+const HostsPage = lazy(async () => (await import('./pages/hosts/host-list-page.js')).HostsPage);
+const ServicePage = lazy(
+  async () => (await import('./pages/services/service-detail-page.js')).ServicePage,
+);
+const TreePage = lazy(async () => (await import('./pages/tree/node-browser-page.js')).TreePage);
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',

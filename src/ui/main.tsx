@@ -1,7 +1,7 @@
 /** The entry point of the web UI. */
 import { render } from 'preact';
 import { App } from './app.js';
-import { startFeed } from './view-feed.js';
+import { startFeed } from './data/view-feed.js';
 
 startFeed();
 render(<App />, document.body);

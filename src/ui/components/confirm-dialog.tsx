@@ -1,0 +1,183 @@
+/**
+ * The confirmation dialog for an action. It shows the effect, the target and the cluster, asks for
+ * a reason, and gives the equivalent CLI command. It stays open until the member responds, so that
+ * the UI only ever shows changes that took effect.
+ */
+
+import { type Signal, signal, useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { ApiError } from '../data/api-client.js';
+import { canAct, retryNow } from '../data/view-feed.js';
+import { Command } from './cli-command.js';
+import { type Choices, Field, Select } from './form-controls.js';
+import { Icon } from './status-icons.js';
+import { showToast, type Toast } from './toasts.js';
+
+interface ActionButtonProps {
+  readonly kind?: 'main' | 'link';
+  readonly onClick: () => void;
+  readonly children: ComponentChildren;
+}
+
+/** A button that starts a write. It is disabled while writes are unavailable. */
+export function ActionButton({ kind, onClick, children }: ActionButtonProps) {
+  return (
+    <button type="button" class={kind} disabled={!canAct.value} onClick={onClick}>
+      {children}
+    </button>
+  );
+}
+
+export interface DialogInputs {
+  readonly reason: string;
+  /** The value of the selected option. */
+  readonly choice: string;
+}
+
+export interface ConfirmDialogSpec {
+  readonly title: string;
+  readonly body: ComponentChildren;
+  readonly choice?: Choices;
+  /** Returns whether a reason is required. If absent, the reason is optional. */
+  readonly needsReason?: (inputs: DialogInputs) => boolean;
+  /** Text that the user must type to confirm a high-risk action. */
+  readonly confirmText?: string;
+  readonly command: (inputs: DialogInputs) => string;
+  readonly button: string | ((inputs: DialogInputs) => string);
+  readonly isDestructive?: boolean;
+  /** Whether the dialog needs extra width, for example to show a diff. */
+  readonly isWide?: boolean;
+  /** Performs the action. Throws an `ApiError` if it fails. */
+  readonly execute: (inputs: DialogInputs) => Promise<Toast>;
+}
+
+const activeDialog = signal<ConfirmDialogSpec | undefined>(undefined);
+
+export function showConfirmDialog(dialog: ConfirmDialogSpec): void {
+  activeDialog.value = dialog;
+}
+
+function close(): void {
+  activeDialog.value = undefined;
+}
+
+export function ActiveConfirmDialog() {
+  const dialog = activeDialog.value;
+  return dialog === undefined ? null : <ConfirmDialog dialog={dialog} />;
+}
+
+function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
+  const dialogRef = useRef<HTMLDialogElement>(null);
+  const reason = useSignal('');
+  const choice = useSignal(dialog.choice?.options[0]?.[0] ?? '');
+  const typedText = useSignal('');
+  const isSubmitting = useSignal(false);
+  const apiError = useSignal<ApiError | undefined>(undefined);
+  // Focus the dialog before the next key press. `useEffect` would wait for an animation frame and
+  // lose what is typed meanwhile.
+  useLayoutEffect(() => {
+    const previousFocus = document.activeElement;
+    dialogRef.current!.showModal();
+    dialogRef.current!.querySelector('input')!.focus();
+    return () => {
+      // Restore the focus in a microtask, because nothing outside a modal dialog can be focused
+      // until it is gone.
+      if (previousFocus instanceof HTMLElement) queueMicrotask(() => previousFocus.focus());
+    };
+  }, []);
+  const inputs = { reason: reason.value.trim(), choice: choice.value };
+  const submit = async (event: SubmitEvent) => {
+    event.preventDefault();
+    isSubmitting.value = true;
+    apiError.value = undefined;
+    try {
+      showToast(await dialog.execute(inputs));
+      close();
+    } catch (error) {
+      apiError.value = error instanceof ApiError ? error : new ApiError('FAILED', `${error}`, true);
+    }
+    isSubmitting.value = false;
+  };
+  const isReasonRequired = dialog.needsReason?.(inputs) === true;
+  const isConfirmed = dialog.confirmText === undefined || typedText.value === dialog.confirmText;
+  const buttonLabel = typeof dialog.button === 'string' ? dialog.button : dialog.button(inputs);
+  return (
+    <dialog
+      ref={dialogRef}
+      class={dialog.isWide ? 'wide-box' : ''}
+      aria-labelledby="question"
+      onClose={close}
+    >
+      <form onSubmit={submit}>
+        <h2 id="question">{dialog.title}</h2>
+        <div class="body">{dialog.body}</div>
+        <fieldset disabled={isSubmitting.value}>
+          <ExtraFields dialog={dialog} typedText={typedText} choice={choice} />
+          <Field
+            label={isReasonRequired ? 'Reason' : 'Reason (optional)'}
+            text={reason}
+            isRequired={isReasonRequired}
+          />
+        </fieldset>
+        {apiError.value && <DialogError apiError={apiError.value} />}
+        <div class="buttons">
+          <button type="button" onClick={close}>
+            Cancel
+          </button>
+          <button
+            type="submit"
+            class={dialog.isDestructive ? 'main danger' : 'main'}
+            disabled={isSubmitting.value || !isConfirmed || !canAct.value}
+          >
+            {isSubmitting.value ? 'Applying …' : buttonLabel}
+          </button>
+        </div>
+        <p class="command-label">Equivalent command</p>
+        <Command text={dialog.command(inputs)} />
+      </form>
+    </dialog>
+  );
+}
+
+interface ExtraFieldsProps {
+  readonly dialog: ConfirmDialogSpec;
+  readonly typedText: Signal<string>;
+  readonly choice: Signal<string>;
+}
+
+function ExtraFields({ dialog, typedText, choice }: ExtraFieldsProps) {
+  const choose = (option: string) => {
+    choice.value = option;
+  };
+  return (
+    <>
+      {dialog.confirmText !== undefined && (
+        <Field label={`Type “${dialog.confirmText}” to confirm`} text={typedText} />
+      )}
+      {dialog.choice && <Select {...dialog.choice} value={choice.value} onSelect={choose} />}
+    </>
+  );
+}
+
+function DialogError({ apiError }: { readonly apiError: ApiError }) {
+  const closeAndRefresh = () => {
+    close();
+    retryNow();
+  };
+  return (
+    <p class="error" role="alert">
+      <Icon name="risk" />
+      {apiError.isOutcomeUnknown ? (
+        <span>
+          The change may or may not have been applied. {apiError.message}{' '}
+          <button type="button" onClick={closeAndRefresh}>
+            Refresh
+          </button>
+        </span>
+      ) : (
+        <span>The change was not applied. {apiError.message}</span>
+      )}
+    </p>
+  );
+}

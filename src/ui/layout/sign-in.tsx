@@ -1,0 +1,57 @@
+/** The sign-in form. The URL does not change, so the requested page opens after sign-in. */
+import { useSignal } from '@preact/signals';
+import { Command } from '../components/cli-command.js';
+import { request } from '../data/api-client.js';
+import { storeSessionKey } from '../data/session-keys.js';
+import { frame, retryNow, viewError } from '../data/view-feed.js';
+
+export function SignIn() {
+  const token = useSignal('');
+  const errorMessage = useSignal('');
+  const submit = async (event: SubmitEvent) => {
+    event.preventDefault();
+    errorMessage.value = '';
+    try {
+      const response = await request('session', {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ token: token.value.trim() }),
+      });
+      storeSessionKey((await response.json()).key);
+      viewError.value = undefined;
+      retryNow();
+    } catch (error) {
+      errorMessage.value = (error as Error).message;
+    }
+  };
+  return (
+    <form class="card sign-in" onSubmit={submit}>
+      <h1>Sign in{frame.value && ` to ${frame.value.cluster}`}</h1>
+      <label>
+        Token
+        <input
+          type="password"
+          autocomplete="current-password"
+          placeholder="rct_…"
+          required
+          value={token}
+          onInput={({ currentTarget }) => {
+            token.value = currentTarget.value;
+          }}
+        />
+      </label>
+      {errorMessage.value !== '' && (
+        <p class="error" role="alert">
+          {errorMessage}
+        </p>
+      )}
+      <button type="submit" class="main">
+        Sign in
+      </button>
+      <p class="faint">An admin can create a token with:</p>
+      <Command text="rollcall access token create ann --role operator" />
+      <p class="faint">If you use the CLI, this opens the web UI without signing in:</p>
+      <Command text="rollcall ui" />
+    </form>
+  );
+}

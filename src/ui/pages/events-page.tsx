@@ -1,0 +1,63 @@
+/**
+ * The Events page: instance, member and node events, and operator actions with their actor and
+ * reason.
+ */
+
+import { EventList } from '../components/event-list.js';
+import { Filter, QuerySelect } from '../components/list-filter.js';
+import { Icon } from '../components/status-icons.js';
+import { Moment } from '../components/time-display.js';
+import { useView } from '../data/view-feed.js';
+import { buildHref, currentRoute } from '../router.js';
+import { Loading } from './overview-page.js';
+
+const KINDS = [
+  ['', 'all events'],
+  ['audit', 'operator actions'],
+  ['instances', 'instances'],
+  ['members', 'members'],
+] as const;
+
+export function EventsPage() {
+  const { kind = '', find = '', before = '' } = currentRoute.value.query;
+  const { view } = useView('events', { kind, find, before });
+  if (view === undefined) return <Loading />;
+  const { events, unreachableMembers, since, hasMore, accessNotice } = view;
+  return (
+    <>
+      <div class="head">
+        <h1>Events</h1>
+        <p class="faint">
+          Instance and member events since <Moment at={since} key={since} />
+        </p>
+      </div>
+      <div class="filters">
+        <Filter label="Filter by name, host or actor" />
+        <QuerySelect label="Show" name="kind" options={KINDS} />
+      </div>
+      {unreachableMembers.length > 0 && (
+        <p class="error">
+          <Icon name="risk" />
+          {unreachableMembers.join(', ')} did not respond: some events may be missing.
+        </p>
+      )}
+      {accessNotice !== '' && <p class="faint">{accessNotice}</p>}
+      {events.length === 0 ? (
+        <p class="empty">
+          <b>{find === '' ? 'No recent events.' : `Nothing matches “${find}”.`}</b>{' '}
+          {(find !== '' || kind !== '') && <a href={buildHref('events')}>Show all events</a>}
+        </p>
+      ) : (
+        <EventList list={events} subject={`${kind} ${find} ${before}`} />
+      )}
+      <p class="pages">
+        {before !== '' && <a href={buildHref('events', [], { kind, find })}>Latest</a>}
+        {hasMore && (
+          <a href={buildHref('events', [], { kind, find, before: String(events.at(-1)!.time) })}>
+            Earlier
+          </a>
+        )}
+      </p>
+    </>
+  );
+}

@@ -1,0 +1,123 @@
+/** The page of one host: its agent, its instances and their checks. */
+import type { HostInstanceRow, HostView } from '../../../model/ui-views.js';
+import { ActionButton } from '../../components/confirm-dialog.js';
+import { InstanceState, OverrideNote } from '../../components/instance-state.js';
+import { Icon } from '../../components/status-icons.js';
+import { useView } from '../../data/view-feed.js';
+import { formatInteger } from '../../format/number-format.js';
+import { buildHref, currentRoute } from '../../router.js';
+import { Loading } from '../overview-page.js';
+import { confirmHostDrain, confirmHostUndrain } from './host-actions.js';
+import { AgentStatus, formatHostState, HostIcon } from './host-display.js';
+
+export function HostPage({ name }: { readonly name: string }) {
+  const { by = '' } = currentRoute.value.query;
+  const { view } = useView('host', { name, by }, `${by} ${name}`);
+  if (view === undefined) return <Loading />;
+  const { host, instances, frame, accessNotice } = view;
+  const isComplete = instances.length === host.instances;
+  return (
+    <>
+      <p class="crumbs">
+        <a href={buildHref('hosts')}>Hosts</a>
+      </p>
+      <div class="head service host-head">
+        <h1>
+          <HostIcon host={host} />
+          <bdi>{name}</bdi>
+        </h1>
+        <p>{formatHostState(host)}</p>
+        {frame.may.operate && isComplete && <HostButtons view={view} />}
+      </div>
+      <p class="faint">
+        {host.agent === undefined ? (
+          accessNotice || 'These instances have this address, and were not registered by an agent.'
+        ) : (
+          <>
+            Agent: <AgentStatus host={host} />
+          </>
+        )}
+      </p>
+      {instances.length > 0 && (
+        <table class="host-instances">
+          <thead>
+            <tr>
+              <th>State</th>
+              <th>Instance</th>
+              <th class="wide">Address</th>
+              <th class="wide">Checks</th>
+            </tr>
+          </thead>
+          <tbody>
+            {instances.map((row) => (
+              <HostInstance key={`${row.service}/${row.id}`} row={row} />
+            ))}
+          </tbody>
+        </table>
+      )}
+      {!isComplete && (
+        <p class="pages">
+          {formatInteger(instances.length)} of {formatInteger(host.instances)} shown. A host with
+          this many instances can be drained only with the CLI.
+        </p>
+      )}
+    </>
+  );
+}
+
+function HostButtons({ view }: { readonly view: HostView }) {
+  const { instances } = view;
+  return (
+    <div class="right buttons">
+      {instances.some(({ override }) => override !== undefined) && (
+        <ActionButton onClick={() => confirmHostUndrain(view)}>Undrain host</ActionButton>
+      )}
+      {instances.some(({ override }) => override === undefined) && (
+        <ActionButton onClick={() => confirmHostDrain(view)}>Drain host</ActionButton>
+      )}
+    </div>
+  );
+}
+
+function HostInstance({ row }: { readonly row: HostInstanceRow }) {
+  const { service, id, state, address, port, override, maintenance, checks } = row;
+  return (
+    <tr>
+      <td>
+        <InstanceState state={state} />
+      </td>
+      <th scope="row">
+        <a href={buildHref('services', [service], { open: id, find: id })}>
+          <bdi>{`${service}/${id}`}</bdi>
+        </a>
+        {override && <OverrideNote override={override} />}
+        <p class="health-note">
+          <bdi>{maintenance}</bdi>
+        </p>
+        <div class="narrow-only">{checks.length > 0 && <Checks checks={checks} />}</div>
+      </th>
+      <td class="wide code">{`${address}:${port}`}</td>
+      <td class="wide">
+        {checks.length > 0 ? <Checks checks={checks} /> : <span class="faint">none</span>}
+      </td>
+    </tr>
+  );
+}
+
+const CHECK_ICONS = { passing: 'healthy', warning: 'risk', critical: 'broken' } as const;
+
+function Checks({ checks }: Pick<HostInstanceRow, 'checks'>) {
+  return (
+    <ul class="checks">
+      {checks.map(({ id, status, output }) => (
+        <li key={id}>
+          <Icon name={CHECK_ICONS[status]} />
+          <bdi>{id}</bdi> {status}
+          <p class="health-note">
+            <bdi>{output}</bdi>
+          </p>
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,379 @@
+/** The table of a service's instances, with expandable rows and per-instance actions. */
+
+import { signal } from '@preact/signals';
+import { useRef } from 'preact/hooks';
+import { describeLatency } from '../../../format/units.js';
+import type {
+  DepartedInstanceRow,
+  InstanceRow,
+  ServiceRow,
+  ServiceView,
+} from '../../../model/ui-views.js';
+import { confirmDeregister, confirmDrain, undrain } from '../../components/actions.js';
+import { Command, formatCommand } from '../../components/cli-command.js';
+import { ActionButton } from '../../components/confirm-dialog.js';
+import { CopyButton } from '../../components/copy-button.js';
+import { ERROR_RATE_THRESHOLD, isHealthyRow } from '../../components/health-display.js';
+import { InstanceState, OverrideNote } from '../../components/instance-state.js';
+import { type StableRow, useStableList } from '../../components/stable-list.js';
+import { Icon } from '../../components/status-icons.js';
+import { Age, Moment } from '../../components/time-display.js';
+import type { Listing } from '../../data/view-feed.js';
+import { formatInteger, formatPercent } from '../../format/number-format.js';
+import { buildHref, currentRoute, updateQuery } from '../../router.js';
+import './instance-table.css';
+
+/** The IDs of the instances selected to be drained together. */
+export const selectedIds = signal<ReadonlySet<string>>(new Set());
+
+export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
+  const tableRef = useRef<HTMLTableElement>(null);
+  const { find, state, group = '' } = currentRoute.value.query;
+  const subject = `${view.service.name} ${find} ${state}`;
+  const { rows, updateNotice } = useStableList(tableRef, view.instances, ({ id }) => id, subject);
+  const departures = view.departures.filter(({ hasReturned }) => !hasReturned);
+  const isFiltered = view.matching < view.service.instances;
+  if (rows.length === 0 && isFiltered) return <NoMatchNotice service={view.service} />;
+  if (rows.length === 0 && departures.length === 0) return null;
+  const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
+  const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
+  const shown = isFiltered || group !== '' ? [] : departures;
+  return (
+    <>
+      {updateNotice}
+      <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
+        <TableHead hasCalls={hasCalls} />
+        <DepartedRows rows={shown.filter(({ isLoss }) => isLoss)} view={view} hasCalls={hasCalls} />
+        {[...groups].map(([name, groupRows]) => (
+          <tbody key={name}>
+            {group !== '' && (
+              <tr class="group">
+                <th colSpan={10} scope="rowgroup">
+                  {group === 'address' ? 'host' : group} {name || 'not set'}{' '}
+                  <span class="faint">{formatGroupSummary(groupRows)}</span>
+                  {view.frame.may.operate && <DrainGroup view={view} rows={groupRows} />}
+                </th>
+              </tr>
+            )}
+            {groupRows.map(({ row, isRemoved }) => (
+              <InstanceTableRow
+                key={row.id}
+                row={row}
+                isRemoved={isRemoved}
+                view={view}
+                hasCalls={hasCalls}
+              />
+            ))}
+          </tbody>
+        ))}
+        <DepartedRows
+          rows={shown.filter(({ isLoss }) => !isLoss)}
+          view={view}
+          hasCalls={hasCalls}
+        />
+      </table>
+    </>
+  );
+}
+
+function NoMatchNotice({ service }: { readonly service: ServiceRow }) {
+  return (
+    <p class="empty">
+      <b>No instance matches.</b>{' '}
+      <a href={buildHref('services', [service.name])}>
+        Show all {formatInteger(service.instances)}
+      </a>
+    </p>
+  );
+}
+
+export function NoInstancesNotice({ name }: { readonly name: string }) {
+  return (
+    <div class="empty">
+      <p>
+        <b>{name} has no instances.</b> If the service is no longer needed, delete it:
+      </p>
+      <Command text={formatCommand(['tree', 'rm', `/services/${name}`])} />
+    </div>
+  );
+}
+
+type Grouping = 'zone' | 'version' | 'address';
+type Rows = readonly StableRow<InstanceRow>[];
+
+function groupRowsBy(rows: Rows, groupingField: Grouping): Map<string, Rows> {
+  const names = [...new Set(rows.map(({ row }) => row[groupingField]))].sort();
+  return new Map(
+    names.map((name) => [name, rows.filter(({ row }) => row[groupingField] === name)]),
+  );
+}
+
+function formatGroupSummary(rows: Rows): string {
+  const upCount = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
+  return `${upCount} of ${rows.length} UP`;
+}
+
+/**
+ * A button that drains all instances of a group, such as a host or zone that is due for
+ * maintenance.
+ */
+function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows: Rows }) {
+  const drainable = rows.filter(({ row, isRemoved }) => !isRemoved && row.override === undefined);
+  if (drainable.length < 2) return null;
+  const instances = drainable.map(({ row }) => row);
+  return (
+    <ActionButton onClick={() => confirmDrain(view.service, instances)}>
+      Drain these {drainable.length}
+    </ActionButton>
+  );
+}
+
+/** The props shared by all rows of the table. */
+interface RowContext {
+  readonly view: ServiceView;
+  readonly hasCalls: boolean;
+}
+
+function TableHead({ hasCalls }: Pick<RowContext, 'hasCalls'>) {
+  return (
+    <thead>
+      <tr>
+        <th>State</th>
+        <th>Instance</th>
+        <th class="wide">Address</th>
+        <th class="wide">Zone</th>
+        <th class="wide">Tags</th>
+        <th class="wide">Registered</th>
+        {hasCalls && (
+          <th class="wide number" title="In the last one to two minutes">
+            Requests
+          </th>
+        )}
+        {hasCalls && <th class="wide number">Failed</th>}
+        {hasCalls && <th class="wide number">p99</th>}
+        <th>
+          <span class="visually-hidden">Actions</span>
+        </th>
+      </tr>
+    </thead>
+  );
+}
+
+function DepartedRows({
+  rows,
+  ...context
+}: RowContext & { readonly rows: readonly DepartedInstanceRow[] }) {
+  if (rows.length === 0) return null;
+  return (
+    <tbody>
+      {rows.map((row) => (
+        <DepartedRow key={`${row.id} ${row.time}`} departures={row} {...context} />
+      ))}
+    </tbody>
+  );
+}
+
+function DepartedRow({
+  departures,
+  view,
+  hasCalls,
+}: RowContext & { readonly departures: DepartedInstanceRow }) {
+  const { id, address, port, time, reason, isLoss } = departures;
+  return (
+    <tr class="gone">
+      <td>
+        <Icon name={isLoss ? 'gone' : 'stopped'} />
+        {isLoss ? 'lost' : 'left'}
+      </td>
+      <th scope="row">
+        <bdi>{id}</bdi>
+      </th>
+      <td class="wide code">{`${address}:${port}`}</td>
+      <td colSpan={hasCalls ? 6 : 3} class="wide">
+        {reason} <Moment at={time} />
+      </td>
+      <td class="actions">
+        <a href={buildHref('services', [view.service.name], { tab: 'departures' })}>
+          Why<span class="visually-hidden"> did {id} leave</span>
+          <Icon name="next" />
+        </a>
+      </td>
+    </tr>
+  );
+}
+
+function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
+  const { id, state, isSuspect, address, port, zone, tags, joined, calls } = row;
+  const isOpen = currentRoute.value.query.open === id;
+  return (
+    <>
+      <tr class={isRemoved ? 'gone' : `is-${state}`}>
+        <td>
+          {isRemoved ? (
+            <>
+              <Icon name="stopped" />
+              gone
+            </>
+          ) : (
+            <InstanceState state={isSuspect ? 'SUSPECT' : state} />
+          )}
+        </td>
+        <th scope="row">
+          <button
+            type="button"
+            class="open"
+            aria-expanded={isOpen}
+            onClick={() => updateQuery({ open: isOpen ? '' : id })}
+          >
+            <bdi>{id}</bdi>
+            <Icon name="next" />
+          </button>
+          {row.override && <OverrideNote override={row.override} />}
+          {row.health && !isRemoved && (
+            <p class="health-note">
+              <bdi>{row.health}</bdi>
+            </p>
+          )}
+        </th>
+        <td class="wide code">{`${address}:${port}`}</td>
+        <td class="wide">{zone}</td>
+        <td class="wide">
+          <Tags tags={tags} />
+        </td>
+        <td class="wide faint">
+          <Age of={joined} key={joined} /> ago
+        </td>
+        {hasCalls && <CallCells calls={calls} />}
+        <td class="actions">{!isRemoved && <RowActions row={row} view={view} />}</td>
+      </tr>
+      {isOpen && (
+        <tr class="opened">
+          <td colSpan={10}>
+            <InstanceDetails row={row} view={view} />
+          </td>
+        </tr>
+      )}
+    </>
+  );
+}
+
+const LISTED_TAGS_MAX = 3;
+
+/** Shows the version and the first few other tags. The row's details show all of them. */
+function Tags({ tags }: Pick<InstanceRow, 'tags'>) {
+  const entries = Object.entries(tags).sort(
+    ([a], [b]) => Number(b === 'version') - Number(a === 'version'),
+  );
+  const hiddenCount = entries.length - LISTED_TAGS_MAX;
+  return (
+    <ul class="tags">
+      {entries.slice(0, LISTED_TAGS_MAX).map(([name, value]) => (
+        <li key={name}>
+          <bdi>{value === '' ? name : `${name}=${value}`}</bdi>
+        </li>
+      ))}
+      {hiddenCount > 0 && <li>+{hiddenCount}</li>}
+    </ul>
+  );
+}
+
+function CallCells({ calls }: { readonly calls: InstanceRow['calls'] }) {
+  const isFailing = calls !== undefined && calls.failedShare >= ERROR_RATE_THRESHOLD;
+  return (
+    <>
+      <td class="wide number">{calls && formatInteger(calls.requests)}</td>
+      <td class={`wide number ${isFailing ? 'bad' : ''}`}>
+        {calls && formatPercent(calls.failedShare)}
+      </td>
+      <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>
+    </>
+  );
+}
+
+function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+  const { id, override } = row;
+  const { service, frame } = view;
+  if (!frame.may.operate) return null;
+  if (override !== undefined) {
+    return (
+      <ActionButton onClick={() => void undrain(service.name, [id])}>
+        Undrain<span class="visually-hidden"> {id}</span>
+      </ActionButton>
+    );
+  }
+  return (
+    <ActionButton onClick={() => confirmDrain(service, [row])}>
+      Drain<span class="visually-hidden"> {id}</span>
+    </ActionButton>
+  );
+}
+
+function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+  const { id, address, port, url, zone, version, weight, tags, joined, session } = row;
+  const { service, frame } = view;
+  const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');
+  const toggle = () => {
+    const updatedIds = new Set(selectedIds.value);
+    if (!updatedIds.delete(id)) updatedIds.add(id);
+    selectedIds.value = updatedIds;
+  };
+  return (
+    <div class="details">
+      <dl class="properties">
+        <DetailItem name="Address" text={`${address}:${port}`} canCopy />
+        <DetailItem name="URL" text={url} canCopy />
+        <DetailItem name="Zone" text={zone} />
+        <DetailItem name="Version" text={version} />
+        <DetailItem name="Weight" text={String(weight)} />
+        <div>
+          <dt>Registered</dt>
+          <dd>
+            <Moment at={joined} key={joined} />
+          </dd>
+        </div>
+        <DetailItem
+          name="Session"
+          text={
+            session === 0 ? 'none (static or Consul registration)' : `0x${session.toString(16)}`
+          }
+        />
+        {row.failures?.map((text) => (
+          <DetailItem key={text} name="Health" text={text} />
+        ))}
+        {otherTags.map(([name, text]) => (
+          <DetailItem key={name} name={name} text={text} />
+        ))}
+      </dl>
+      {frame.may.operate && (
+        <p class="buttons">
+          <label>
+            <input type="checkbox" checked={selectedIds.value.has(id)} onChange={toggle} />
+            Select for bulk drain
+          </label>
+          <ActionButton onClick={() => confirmDeregister(service, row)}>Deregister</ActionButton>
+        </p>
+      )}
+    </div>
+  );
+}
+
+interface DetailItemProps {
+  readonly name: string;
+  readonly text: string;
+  readonly canCopy?: boolean;
+}
+
+function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
+  if (text === '') return null;
+  return (
+    <div>
+      <dt>
+        <bdi>{name}</bdi>
+      </dt>
+      <dd class="code">
+        <bdi>{text}</bdi>
+        {canCopy && <CopyButton text={text} description={name} />}
+      </dd>
+    </div>
+  );
+}

@@ -1,0 +1,233 @@
+/** The page of one service: its instances, recent departures, callers and settings. */
+import type { DepartedInstanceRow, InstanceRow, ServiceView } from '../../../model/ui-views.js';
+import { confirmDrain } from '../../components/actions.js';
+import { Command, formatCommand } from '../../components/cli-command.js';
+import { ActionButton } from '../../components/confirm-dialog.js';
+import { CopyButton } from '../../components/copy-button.js';
+import { CallStatsPanel, formatHealth, getHealthLevel } from '../../components/health-display.js';
+import { lazy } from '../../components/lazy.js';
+import { Filter, QuerySelect } from '../../components/list-filter.js';
+import { Icon } from '../../components/status-icons.js';
+import { Age, Moment, Since } from '../../components/time-display.js';
+import { formatActor } from '../../data/actor-name.js';
+import { type Listing, useView } from '../../data/view-feed.js';
+import { formatCount, formatInteger } from '../../format/number-format.js';
+import { buildHref, currentRoute } from '../../router.js';
+import { Loading } from '../overview-page.js';
+import { CallersTab } from './callers-tab.js';
+import { InstanceTable, NoInstancesNotice, selectedIds } from './instance-table.js';
+
+const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
+const SplitPanel = lazy(async () => (await import('./split-panel.js')).SplitPanel);
+const SettingsForm = lazy(async () => (await import('./settings-form.js')).SettingsForm);
+
+export function ServicePage({ name }: { readonly name: string }) {
+  const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
+  const links = tab === 'callers' ? 'true' : '';
+  const graphs = tab === 'graphs' ? 'true' : '';
+  const query = { name, find, state, tag, zone, from, links, graphs };
+  const { view, isPrevious } = useView('service', query, name);
+  if (view === undefined) return <Loading />;
+  const { service, departures, callers } = view;
+  const level = getHealthLevel(service);
+  const more = view.hasMoreCallers ? '+' : '';
+  const tabs: readonly (readonly [string, string])[] = [
+    ['', `Instances ${formatInteger(service.instances)}`],
+    ['graphs', 'Graphs'],
+    ['departures', `Departures ${formatInteger(departures.length)}`],
+    ...(callers === undefined
+      ? []
+      : [['callers', `Callers ${formatInteger(callers.length)}${more}`] as const]),
+    ['settings', 'Settings'],
+  ];
+  return (
+    <>
+      <p class="crumbs">
+        <a href={buildHref('services')}>Services</a>
+      </p>
+      <div class={`head service ${level}`}>
+        <h1>
+          <Icon name={level} />
+          <bdi>{name}</bdi>
+        </h1>
+        <p>
+          {formatHealth(service)} {service.since > 0 && <Since at={service.since} />}
+        </p>
+      </div>
+      {(service.calls || view.callsUnreachableMembers.length > 0) && (
+        <section class="card">
+          <h2 class="visually-hidden">Calls</h2>
+          <CallStatsPanel calls={service.calls} unreachableMembers={view.callsUnreachableMembers} />
+        </section>
+      )}
+      {view.split && <SplitPanel key={name} view={view} splitView={view.split} />}
+      <nav class="parts" aria-label={`Sections of ${name}`}>
+        {tabs.map(([value, text]) => (
+          <a
+            key={value}
+            href={buildHref('services', [name], { tab: value })}
+            aria-current={tab === value ? 'page' : undefined}
+          >
+            {text}
+          </a>
+        ))}
+      </nav>
+      {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
+      {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} />}
+      {tab === 'graphs' &&
+        (view.graphs ? <GraphsTab name={name} graphs={view.graphs} /> : <Loading />)}
+      {tab === 'departures' && <DeparturesTab view={view} />}
+      {tab === 'callers' && callers && <CallersTab view={view} />}
+      {tab === 'settings' && <SettingsForm key={name} view={view} />}
+    </>
+  );
+}
+
+const STATE_OPTIONS = [
+  ['', 'any'],
+  ...(['UP', 'STARTING', 'DRAINING', 'DOWN', 'SUSPECT'] as const).map(
+    (stateName) => [stateName, stateName] as const,
+  ),
+] as const;
+
+const GROUP_OPTIONS = [
+  ['', 'none'],
+  ['zone', 'zone'],
+  ['version', 'version'],
+  ['address', 'host'],
+] as const;
+
+const COPY_FORMATS: readonly (readonly [string, (row: InstanceRow) => string])[] = [
+  ['names', ({ id }) => id],
+  ['URLs', ({ url }) => url],
+];
+
+function InstancesTab({ view, isPrevious }: Listing<ServiceView>) {
+  const { instances, matching, service, frame } = view;
+  return (
+    <>
+      <div class="filters">
+        <Filter label="Filter by name, address or tag" />
+        <QuerySelect label="State" name="state" options={STATE_OPTIONS} />
+        <QuerySelect label="Group by" name="group" options={GROUP_OPTIONS} />
+        <span class="right">
+          {COPY_FORMATS.map(([formatName, toText]) => (
+            <CopyButton
+              key={formatName}
+              text={() => instances.map(toText).join('\n')}
+              description={`of these instances`}
+              label={`Copy ${formatName}`}
+            />
+          ))}
+        </span>
+      </div>
+      {service.instances === 0 && <NoInstancesNotice name={service.name} />}
+      {frame.may.operate && <SelectionBar view={view} />}
+      <InstanceTable view={view} isPrevious={isPrevious} />
+      {matching > instances.length && (
+        <p class="pages">
+          {formatInteger(instances.length)} of {formatInteger(matching)} shown. Narrow the filter,
+          or run <code>{formatCommand(['instances', service.name])}</code> to list all.
+        </p>
+      )}
+    </>
+  );
+}
+
+function SelectionBar({ view }: { readonly view: ServiceView }) {
+  const selected = view.instances.filter(({ id }) => selectedIds.value.has(id));
+  if (selected.length === 0) return null;
+  return (
+    <p class="chosen">
+      {formatCount(selected.length, 'instance')} selected
+      <ActionButton onClick={() => confirmDrain(view.service, selected)}>
+        Drain {selected.length}
+      </ActionButton>
+      <button
+        type="button"
+        class="quiet"
+        onClick={() => {
+          selectedIds.value = new Set();
+        }}
+      >
+        Clear selection
+      </button>
+    </p>
+  );
+}
+
+function DeparturesTab({ view }: { readonly view: ServiceView }) {
+  const { departures, service } = view;
+  const { name, instances, expected } = service;
+  if (departures.length === 0) {
+    return (
+      <div class="empty">
+        <p>
+          <b>No instance has left {name} in the last 15 minutes.</b>
+        </p>
+        {expected > instances && (
+          <>
+            <p>
+              {formatCount(instances, 'instance')} {instances === 1 ? 'is' : 'are'} registered, but{' '}
+              {formatInteger(expected)} are expected to be UP. If {formatInteger(instances)} is
+              enough, change the expected count:
+            </p>
+            <Command
+              text={formatCommand(['services', 'set', name], { expect: String(instances) })}
+            />
+          </>
+        )}
+        <p>To see earlier departures and their reasons:</p>
+        <Command text={formatCommand(['why', name])} />
+      </div>
+    );
+  }
+  return (
+    <ul class="departures">
+      {groupDepartures(departures).map((rows) => (
+        <DepartureGroup key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
+      ))}
+    </ul>
+  );
+}
+
+/**
+ * Groups the instances that left at the same time for the same reason, so that they are shown as
+ * one event.
+ */
+function groupDepartures(
+  departures: readonly DepartedInstanceRow[],
+): readonly (readonly DepartedInstanceRow[])[] {
+  const groups = Map.groupBy(departures, ({ time, reason, actor, hasReturned }) =>
+    [time, reason, actor, hasReturned].join(' '),
+  );
+  return [...groups.values()];
+}
+
+function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[] }) {
+  const [{ time, reason, text, actor, isLoss, hasReturned }] = rows as readonly [
+    DepartedInstanceRow,
+  ];
+  return (
+    <li>
+      <Icon name={hasReturned ? 'up' : isLoss ? 'gone' : 'stopped'} />
+      <div>
+        {rows.map(({ id, address, port }) => (
+          <h3 key={id}>
+            <bdi>{id}</bdi> <span class="faint">{`${address}:${port}`}</span>
+          </h3>
+        ))}
+        <p>
+          {hasReturned && (
+            <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>
+          )}{' '}
+          {text}
+        </p>
+        <p class="faint">
+          {reason}, <Moment at={time} /> (<Age of={time} /> ago)
+          {actor && <> by {formatActor(actor)}</>}
+        </p>
+      </div>
+    </li>
+  );
+}

@@ -1,0 +1,228 @@
+/** The panel of a traffic split or rollout: both versions side by side, and the controls. */
+import './split-panel.css';
+import { useSignal } from '@preact/signals';
+import { isRolloutFinished } from '../../../catalog/rollout.js';
+import { clientErrorShare } from '../../../catalog/rollout-baseline.js';
+import { formatVersionTag } from '../../../catalog/traffic-split.js';
+import { describeLatency } from '../../../format/units.js';
+import type { CallSummary, Rollout, RolloutState } from '../../../model/rollout.js';
+import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
+import type { ServiceView } from '../../../model/ui-views.js';
+import { Command } from '../../components/cli-command.js';
+import { ActionButton } from '../../components/confirm-dialog.js';
+import { ERROR_RATE_THRESHOLD } from '../../components/health-display.js';
+import { Icon } from '../../components/status-icons.js';
+import { Since } from '../../components/time-display.js';
+import { canAct } from '../../data/view-feed.js';
+import { formatInteger, formatPercent } from '../../format/number-format.js';
+import {
+  confirmPause,
+  confirmResume,
+  confirmRollBack,
+  confirmWeight,
+  formatResumeCommand,
+  Warning,
+} from './split-actions.js';
+
+interface PanelProps {
+  readonly view: ServiceView;
+  readonly splitView: SplitView;
+}
+
+const TITLES: Readonly<Record<RolloutState, string>> = {
+  running: 'Rollout in progress',
+  paused: 'Rollout paused',
+  done: 'Rollout done',
+  returned: 'Rolled back',
+};
+
+export function SplitPanel({ view, splitView }: PanelProps) {
+  const { split, rollout, notice } = splitView;
+  const mayOperate = view.frame.may.operate;
+  return (
+    <section class="card split" aria-labelledby="split-title">
+      <div class="head">
+        <h2 id="split-title">{rollout ? TITLES[rollout.stored.state] : 'Traffic split'}</h2>
+        {rollout && <Since at={rollout.stored.since} />}
+        {rollout && mayOperate && (
+          <RolloutButtons view={view} splitView={splitView} rollout={rollout} />
+        )}
+      </div>
+      <p role="status">
+        {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
+      </p>
+      {rollout && rollout.stored.state !== 'returned' && <Steps rollout={rollout.stored} />}
+      <Warning text={notice} />
+      <div class="split-columns">
+        <Comparison splitView={splitView} />
+        <div>
+          {rollout && <Blockers view={view} rollout={rollout} />}
+          {mayOperate && <WeightForm view={view} splitView={splitView} />}
+        </div>
+      </div>
+    </section>
+  );
+}
+
+/** Each button is keyed, so that the focus never passes from one action to another. */
+function RolloutButtons({ view, splitView, rollout }: PanelProps & { rollout: RolloutView }) {
+  const { state } = rollout.stored;
+  return (
+    <span class="buttons right">
+      {state === 'running' && (
+        <ActionButton key="pause" onClick={() => confirmPause(view, rollout)}>
+          Pause
+        </ActionButton>
+      )}
+      {state === 'paused' && (
+        <ActionButton key="resume" onClick={() => confirmResume(view, rollout)}>
+          Resume
+        </ActionButton>
+      )}
+      {state !== 'returned' && (
+        <ActionButton key="undo" onClick={() => confirmRollBack(view, splitView, rollout)}>
+          Roll back
+        </ActionButton>
+      )}
+    </span>
+  );
+}
+
+function Steps({ rollout }: { readonly rollout: Rollout }) {
+  const { steps, split } = rollout;
+  const isFinished = isRolloutFinished(rollout);
+  return (
+    <ol class="rollout-steps" aria-label="Steps">
+      {steps.map((step) => {
+        const isDone = isFinished || step < split.weight;
+        const isCurrent = !isDone && step === split.weight;
+        return (
+          <li key={step} class={isDone ? 'done' : ''} aria-current={isCurrent ? 'step' : undefined}>
+            {isDone && <Icon name="healthy" />} {step} %
+          </li>
+        );
+      })}
+    </ol>
+  );
+}
+
+const failedShare = ({ failures, requests }: CallSummary): number => failures / requests;
+
+const CALL_ROWS: readonly (readonly [string, (calls: CallSummary) => string])[] = [
+  ['Calls', ({ requests }) => formatInteger(requests)],
+  ['Failed', (calls) => formatPercent(failedShare(calls))],
+  ['4xx', (calls) => (calls.medianMs === undefined ? '–' : formatPercent(clientErrorShare(calls)))],
+  ['Median', ({ medianMs }) => (medianMs === undefined ? '–' : describeLatency(medianMs))],
+];
+
+function Comparison({ splitView }: Pick<PanelProps, 'splitView'>) {
+  const { weight } = splitView.split;
+  const sides = [splitView.old, splitView.new];
+  const hasCalls = sides.some(({ calls }) => calls?.requests);
+  return (
+    <table>
+      <caption class="faint">
+        {splitView.new.calls === undefined
+          ? 'Calls are hidden from you.'
+          : `${hasCalls ? 'Calls' : 'No calls were'} reported since the weight last changed.`}
+      </caption>
+      <thead>
+        <tr>
+          <td />
+          <SideHeading label="Old" side={splitView.old} />
+          <SideHeading label="New" side={splitView.new} />
+        </tr>
+      </thead>
+      <tbody>
+        <tr>
+          <th scope="row">Weight</th>
+          <td>{Number((100 - weight).toFixed(2))} %</td>
+          <td>{weight} %</td>
+        </tr>
+        <tr>
+          <th scope="row">Instances</th>
+          {sides.map(({ up, instances }, i) => (
+            <td key={i}>{instances === 0 ? 'none' : `${up} of ${instances} UP`}</td>
+          ))}
+        </tr>
+        {hasCalls &&
+          CALL_ROWS.map(([label, format]) => (
+            <tr key={label}>
+              <th scope="row">{label}</th>
+              {sides.map(({ calls }, i) => {
+                if (!calls?.requests) return <td key={i}>–</td>;
+                const isBad = label === 'Failed' && failedShare(calls) >= ERROR_RATE_THRESHOLD;
+                return (
+                  <td key={i} class={isBad ? 'bad' : ''}>
+                    {format(calls)}
+                  </td>
+                );
+              })}
+            </tr>
+          ))}
+      </tbody>
+    </table>
+  );
+}
+
+function SideHeading({ label, side }: { readonly label: string; readonly side: SplitSideView }) {
+  return (
+    <th scope="col">
+      {label} <bdi>{side.versions.join(', ')}</bdi>
+    </th>
+  );
+}
+
+function Blockers({ view, rollout }: { view: ServiceView; rollout: RolloutView }) {
+  return (
+    <>
+      {rollout.blockers.length > 0 && (
+        <div>
+          <h3>Why it is waiting</h3>
+          <ul class="rollout-blockers">
+            {rollout.blockers.map((blocker, i) => (
+              <li key={i}>{blocker}</li>
+            ))}
+          </ul>
+        </div>
+      )}
+      {rollout.isUndriven && (
+        <>
+          <Warning text="No process drives this rollout, so it neither advances nor rolls back by itself. Run this command on any machine" />
+          <Command text={formatResumeCommand(view, rollout)} />
+        </>
+      )}
+    </>
+  );
+}
+
+function WeightForm({ view, splitView }: PanelProps) {
+  const text = useSignal('');
+  const { split } = splitView;
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    confirmWeight(view, splitView, Number(text.value));
+  };
+  return (
+    <form class="split-weight" onSubmit={submit}>
+      <label for="split-weight">Weight of the new version, in %</label>
+      <input
+        id="split-weight"
+        type="number"
+        required
+        min="0"
+        max="100"
+        step="0.01"
+        onInput={({ currentTarget }) => {
+          text.value = currentTarget.value;
+        }}
+      />
+      <button
+        type="submit"
+        disabled={!canAct.value || text.value === '' || Number(text.value) === split.weight}
+      >
+        Set weight
+      </button>
+    </form>
+  );
+}

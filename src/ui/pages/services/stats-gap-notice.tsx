@@ -1,0 +1,13 @@
+/** Says that call statistics are incomplete, because members have lost their earlier ones. */
+import type { StatsGap } from '../../../model/ui-views.js';
+import { formatMomentToMinute, memberClock } from '../../format/time-format.js';
+
+export function StatsGapNotice({ gap: { members, until } }: { readonly gap: StatsGap }) {
+  return (
+    <p class="faint">
+      Call statistics before {formatMomentToMinute(until, memberClock.peek())} are incomplete:{' '}
+      {members.join(', ')} {members.length === 1 ? 'has' : 'have'} none from before then. Members
+      lose them when they restart or reach their memory limit.
+    </p>
+  );
+}
