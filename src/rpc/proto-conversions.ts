@@ -237,11 +237,12 @@ export function toFilterMessage(
 export function fromInstanceMessage(message: wire.Instance): Instance {
   const { override, checks, maintenance } = message;
   return {
-    // Copy the fields by name instead of spreading the message, because the defaults of omitted
-    // fields exist only on its prototype.
-    ...pickRegistrationFields(message),
     service: message.service,
     id: message.id,
+    // Copy the fields by name instead of spreading the message, because the defaults of omitted
+    // fields exist only on its prototype. The spread must not come first: Node.js 20 would then give
+    // every instance its own hidden class.
+    ...pickRegistrationFields(message),
     port: message.port,
     registeredAt: message.registeredAt,
     sequence: message.sequence,
