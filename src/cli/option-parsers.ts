@@ -177,11 +177,6 @@ export function parseCheck(text: string, previousValues: readonly string[] = [])
   throw new InvalidArgumentError(`Expected ${PROBE_URL_FORMS}.`);
 }
 
-export function parseWebUrl(text: string): string {
-  if (/^https?:\/\/./i.test(text) && URL.canParse(text)) return text;
-  throw new InvalidArgumentError('Expected http://… or https://….');
-}
-
 /** Collects repeated `-H "name: value"`. */
 export function parseHeader(text: string, previousValues: StringMap = {}): Record<string, string> {
   const colon = text.indexOf(':');

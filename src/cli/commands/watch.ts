@@ -1,6 +1,6 @@
 /**
  * `rollcall watch SERVICE`: prints the current instances and then every join, change and leave, or
- * runs a command or webhook for them.
+ * runs a command for them.
  */
 
 import { Option } from 'commander';
@@ -16,7 +16,6 @@ import {
   isDataFormat,
   parseDurationOption,
   parseName,
-  parseWebUrl,
 } from '../option-parsers.js';
 import { paintEvent, printEvent, printLine } from '../output.js';
 import type { HookOptions } from '../watch/hooks.js';
@@ -39,19 +38,13 @@ separated by spaces: splits and weights of 0 are applied, and suspects are a las
 has the same data as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
 watch continues. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
 if the cluster confirmed it, never because a connection was lost. On Ctrl-C or SIGTERM this command waits for
-the current run; a second signal, or any other exit of this command, stops the run immediately.
-
-With --webhook every change is posted as JSON, in order, with its revision in Rollcall-Revision and a unique
-Idempotency-Key. Connection errors and 5xx are retried for up to a minute; other non-2xx responses are not.
-Dropped changes are reported. A receiver that falls far behind gets a full snapshot, flagged as a resync,
-instead of the changes it missed.`;
+the current run; a second signal, or any other exit of this command, stops the run immediately.`;
 
 type WatchFlags = Flags & {
   readonly exec?: string | true;
   readonly each?: true;
   readonly debounce?: number;
   readonly execTimeout: number;
-  readonly webhook?: string;
 };
 
 interface WatchRequest {
@@ -73,7 +66,6 @@ export function addWatch(program: Command): void {
     )
     .duration('--exec-timeout <duration>', 'timeout of the --exec command', HOOK_MS_DEFAULT)
     .option('--each', 'with --exec: run once per change instead of coalescing changes')
-    .option('--webhook <url>', 'post every change to this URL', parseWebUrl)
     .output()
     .action((service: string, commandLine: string[], flags: WatchFlags) =>
       runWatch(command, { service, commandLine, flags }),
@@ -84,7 +76,7 @@ export function addWatch(program: Command): void {
       ['web -o json | jq \'select(.type == "leave") | .reason\'', 'print only the leave reasons'],
       ['web --exec -- ./reload.sh', 'render a configuration on every change'],
       ["rollcall watch web --exec 'echo $ROLLCALL_URLS' --debounce 200ms", 'through the shell'],
-      ['web --webhook http://127.0.0.1:9000/events', 'notify another program'],
+      ['web --each --exec -- curl -fsS --retry 5 --json @- URL', 'post every change to a URL'],
     ])
     .addHelpText('after', LEAVE_REASONS_HELP)
     .addHelpText('after', HOOKS_HELP);
@@ -92,7 +84,7 @@ export function addWatch(program: Command): void {
 
 async function runWatch(command: Command, watch: WatchRequest): Promise<void> {
   const hooks = parseHooks(watch, command.getOptionValueSource('output') === 'cli');
-  if (hooks?.command !== undefined) execInitShellIfPid1();
+  if (hooks !== undefined) execInitShellIfPid1();
   await withClient(command, async (client) => {
     // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
@@ -114,7 +106,7 @@ function parseHooks(
   { commandLine, flags }: WatchRequest,
   hasOutputFlag: boolean,
 ): HookOptions | undefined {
-  const { exec, each = false, debounce, webhook } = flags;
+  const { exec, each = false, debounce } = flags;
   const commandWords = commandLine.length > 0 ? commandLine : undefined;
   if (exec === undefined && (commandWords !== undefined || each || debounce !== undefined)) {
     throw new UsageError(
@@ -130,11 +122,10 @@ function parseHooks(
       "use --exec -- COMMAND, or --exec 'COMMAND'",
     );
   }
-  if (exec === undefined && webhook === undefined) return undefined;
-  if (hasOutputFlag)
-    throw new UsageError('-o cannot be combined with --exec or --webhook', 'omit -o');
   const command = exec === true ? commandWords : exec;
-  return { command, each, debounceMs: debounce ?? 0, timeoutMs: flags.execTimeout, webhook };
+  if (command === undefined) return undefined;
+  if (hasOutputFlag) throw new UsageError('-o cannot be combined with --exec', 'omit -o');
+  return { command, each, debounceMs: debounce ?? 0, timeoutMs: flags.execTimeout };
 }
 
 function createDataPrinter(format: DataFormat): (event: InstanceEvent) => Promise<void> {

@@ -1,7 +1,6 @@
 /**
- * Hooks of `rollcall watch`: running a command and posting to a webhook. Each hook watches the
- * service at its own pace and handles changes one at a time, in order. A failure is reported on
- * stderr and never stops the watch; stdout belongs to the command.
+ * Runs the command of `rollcall watch --exec`. It handles changes one at a time, in order. A failure
+ * is reported on stderr and never stops the watch; stdout belongs to the command.
  *
  * Memory is bounded. While the command runs, only the latest change is buffered. With `each`, the
  * watch's own buffer is the limit, and on overflow the watch restarts with a resync snapshot.
@@ -13,8 +12,6 @@ import { effectiveEndpoints } from '../../catalog/routing.js';
 import { InstanceList } from '../../catalog/service-view.js';
 import type { Client, Instance, InstanceEvent } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
-import { equalJitterDelayMs } from '../../lib/backoff.js';
-import { systemRandom } from '../../lib/system-random.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { withTimeout } from '../../lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-limits.js';
@@ -28,36 +25,36 @@ import { note } from '../output.js';
 import { mergeByRevision, type SplitChange, watchSplitChanges } from './traffic-splits.js';
 
 export interface HookOptions {
-  readonly command?: HookCommand | undefined;
+  readonly command: HookCommand;
   /** Whether to run the command for every change, instead of only for the latest state. */
   readonly each: boolean;
   readonly debounceMs: number;
   /** Timeout for a single run of the command. */
   readonly timeoutMs: number;
-  readonly webhook?: string | undefined;
 }
 
 /**
- * Runs the configured hooks for a service. Returns after `signal` aborts and the hooks in progress
- * have finished.
+ * Runs the command for the changes of a service. Returns after `signal` aborts and the run in
+ * progress has finished.
  */
 export async function runHooks(
   client: Client,
   { service, hooks }: { readonly service: string; readonly hooks: HookOptions },
   signal: AbortSignal,
 ): Promise<void> {
-  const { command, webhook } = hooks;
-  const changes = () => watchRoutedChanges(client, service, signal);
-  const hookLoops: Promise<void>[] = [];
-  if (command !== undefined) {
-    const notifications = hooks.each
-      ? notifyEachChange(service, changes())
-      : notifyLatestState(service, hooks, changes());
-    hookLoops.push(runCommands(command, hooks.timeoutMs, notifications, signal));
+  const { command, each, timeoutMs } = hooks;
+  const changes = watchRoutedChanges(client, service, signal);
+  const notifications = each
+    ? notifyEachChange(service, changes)
+    : notifyLatestState(service, hooks, changes);
+  for await (const notification of notifications) {
+    const code = await runHook(command, toHookInput(notification), timeoutMs);
+    if (code !== 0) {
+      const failure = describeFailedHook(command, code, timeoutMs);
+      note(`rollcall: ${describeNotification(notification)}: ${failure}`);
+    }
+    if (signal.aborted) return;
   }
-  if (webhook !== undefined)
-    hookLoops.push(postNotifications(webhook, notifyEachChange(service, changes()), signal));
-  await Promise.all(hookLoops);
 }
 
 /**
@@ -119,42 +116,8 @@ async function* notifyLatestState(
   }
 }
 
-async function runCommands(
-  command: HookCommand,
-  timeoutMs: number,
-  notifications: AsyncIterable<Notification>,
-  signal: AbortSignal,
-): Promise<void> {
-  for await (const notification of notifications) {
-    const code = await runHook(command, toHookInput(notification), timeoutMs);
-    if (code !== 0) {
-      const failure = describeFailedHook(command, code, timeoutMs);
-      note(`rollcall: ${describeNotification(notification)}: ${failure}`);
-    }
-    if (signal.aborted) return;
-  }
-}
-
 export function toHookInput(notification: Notification): HookInput {
   return { variables: toEnvVariables(notification), text: `${JSON.stringify(notification)}\n` };
-}
-
-async function postNotifications(
-  url: string,
-  notifications: AsyncIterable<Notification>,
-  signal: AbortSignal,
-): Promise<void> {
-  for await (const notification of notifications) {
-    const deliveryFailure = await postWithRetries(url, notification, { signal });
-    if (deliveryFailure !== undefined) {
-      const { reason, attempts } = deliveryFailure;
-      const failureDetail = `after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}: ${reason}`;
-      note(
-        `rollcall: ${describeNotification(notification)}: not delivered to the webhook ${failureDetail}`,
-      );
-    }
-    if (signal.aborted) return;
-  }
 }
 
 /**
@@ -254,100 +217,6 @@ class LatestValueSlot<T> {
     this.#count = 0;
     return { value, isMerged };
   }
-}
-
-/**
- * Timeouts and retries for webhook delivery. Failed deliveries are retried, so a receiver may get a
- * notification twice and can deduplicate it by the idempotency-key header. Delivery never rejects,
- * and its total time is bounded because later changes wait behind it.
- */
-export interface WebhookTiming {
-  /** Timeout for a single attempt. */
-  readonly timeoutMs: number;
-  readonly attempts: number;
-  /** Delay before the second attempt. The delay doubles for each further attempt, with jitter. */
-  readonly backoffMs: number;
-  readonly backoffMsMax: number;
-}
-
-/**
- * Default webhook timing, about one minute in total. That covers a restart of the receiver, while a
- * dead receiver delays later changes no longer than that.
- */
-const WEBHOOK_TIMING: WebhookTiming = {
-  timeoutMs: 5_000,
-  attempts: 8,
-  backoffMs: 250,
-  backoffMsMax: 8_000,
-};
-
-/** Why a webhook delivery failed, or undefined if it succeeded. */
-type DeliveryFailure = { readonly reason: string; readonly attempts: number } | undefined;
-
-export async function postWithRetries(
-  url: string,
-  notification: Notification,
-  { timing = WEBHOOK_TIMING, signal }: { readonly timing?: WebhookTiming; signal: AbortSignal },
-): Promise<DeliveryFailure> {
-  const backoff = { baseMs: timing.backoffMs, maxMs: timing.backoffMsMax };
-  for (let attempts = 1; ; attempts++) {
-    const failure = await post(url, notification, timing.timeoutMs);
-    if (failure === undefined) return undefined;
-    const { reason } = failure;
-    if (failure.isFinal || attempts >= timing.attempts || signal.aborted)
-      return { reason, attempts };
-    const backoffMs = equalJitterDelayMs(backoff, attempts - 1, systemRandom);
-    await sleep(backoffMs, undefined, { signal }).catch(() => {});
-  }
-}
-
-/**
- * Makes one POST to the webhook. Returns undefined on success, or the failure; `isFinal` means that
- * a retry would fail too.
- */
-async function post(url: string, notification: Notification, timeoutMs: number) {
-  try {
-    const response = await fetch(url, {
-      method: 'POST',
-      headers: buildHeaders(notification),
-      body: JSON.stringify(notification),
-      redirect: 'manual',
-      signal: AbortSignal.timeout(timeoutMs),
-    });
-    await response.body?.cancel();
-    if (response.ok) return undefined;
-    return { reason: `HTTP status ${response.status}`, isFinal: response.status < 500 };
-  } catch (error) {
-    return { reason: describeFetchError(error, timeoutMs), isFinal: false };
-  }
-}
-
-/**
- * Builds the webhook request headers. The idempotency key includes the event and the cluster epoch,
- * because several changes can share a revision and two clusters can use the same revisions.
- */
-function buildHeaders({
-  type,
-  service,
-  instance,
-  revision,
-  clusterEpoch,
-}: Notification): Record<string, string> {
-  const eventKey = instance === undefined ? type : `${type}/${instance.id}`;
-  const epochSuffix = clusterEpoch === undefined ? '' : `/${clusterEpoch}`;
-  return {
-    'content-type': 'application/json',
-    'user-agent': 'rollcall-watch',
-    'rollcall-revision': String(revision),
-    'idempotency-key': encodeURI(`${service}/${revision}/${eventKey}${epochSuffix}`),
-  };
-}
-
-function describeFetchError(error: unknown, timeoutMs: number): string {
-  if (error instanceof Error && error.name === 'TimeoutError')
-    return `timed out after ${timeoutMs} ms`;
-  const cause = (error as { readonly cause?: NodeJS.ErrnoException }).cause;
-  return cause?.code ?? String(error);
 }
 
 /** The subset of the client that is needed to watch a service's instances. */
@@ -462,9 +331,9 @@ function applyEvent(list: InstanceList, event: InstanceListEvent): InstanceList 
 }
 
 /**
- * The notification that hook commands and webhooks receive for a change, as JSON and environment
- * variables. Fields may be added, but never renamed or removed. Untrusted values such as addresses
- * and tags reach a shell only as data.
+ * The notification that a hook command receives for a change, as JSON and environment variables.
+ * Fields may be added, but never renamed or removed. Untrusted values such as addresses and tags
+ * reach a shell only as data.
  */
 export interface Notification {
   /**

@@ -1,8 +1,8 @@
 /**
  * Tests the hooks of `rollcall watch`. They run in order, reflect the latest state, survive
- * failures, and never run on a stale instance list. Uses real commands that record their input, and
- * a real webhook receiver.
+ * failures, and never run on a stale instance list. Uses real commands that record their input.
  */
+import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +12,7 @@ import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Registration } from '../../../src/client/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
 import { useSingleMemberCluster } from '../../support/one-member.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 
@@ -173,41 +174,26 @@ describe('an --exec hook', () => {
   });
 });
 
-interface Post {
-  readonly revision: number;
-  readonly key: string;
-  readonly type: string;
-}
-
-describe('a webhook', () => {
-  it('`watch --webhook` delivers every change in order, retrying failed deliveries', async () => {
-    const accepted: Post[] = [];
-    let requestCount = 0;
-    const port = await startHttpServer((request, response) => {
-      let body = '';
-      request.setEncoding('utf8').on('data', (text: string) => (body += text));
-      request.on('end', () => {
-        if (++requestCount % 2 === 1) return void response.writeHead(503).end();
-        const { type } = JSON.parse(body) as Post;
-        const key = String(request.headers['idempotency-key']);
-        accepted.push({ type, key, revision: Number(request.headers['rollcall-revision']) });
-        response.end();
-      });
+it('`watch --each --exec` with curl posts every change in order, retrying failed deliveries', async (context) => {
+  skipIfMissing(context, spawnSync('curl', ['--version']).error && 'needs curl');
+  const accepted: { readonly type: string; readonly revision: number }[] = [];
+  let requestCount = 0;
+  const port = await startHttpServer((request, response) => {
+    let body = '';
+    request.setEncoding('utf8').on('data', (text: string) => (body += text));
+    request.on('end', () => {
+      if (++requestCount % 2 === 1) return void response.writeHead(503).end();
+      accepted.push(JSON.parse(body));
+      response.end();
     });
-    processes.start('watch', 'hook', '--webhook', `http://127.0.0.1:${port}/events`);
-    await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(1);
-    const [first] = await registerThree('hook');
-    await first!.close();
-    await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(5);
-    expect(accepted.map(({ type }) => type)).toEqual(['snapshot', 'join', 'join', 'join', 'leave']);
-    const revisions = accepted.map(({ revision }) => revision);
-    expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
-    expect(new Set(accepted.map(({ key }) => key)).size).toBe(5);
   });
-
-  it('`watch --webhook` drops and reports a change that the receiver rejects with 410', async () => {
-    const port = await startHttpServer((_, response) => response.writeHead(410).end());
-    const watch = processes.start('watch', 'gone', '--webhook', `http://127.0.0.1:${port}/`);
-    await watch.until(({ err }) => (/webhook.*\b410\b/.test(err) ? true : undefined));
-  });
+  const curl = `curl -fsS --retry 5 --json @- --noproxy 127.0.0.1 http://127.0.0.1:${port}/`;
+  processes.start('watch', 'hook', '--each', '--exec', '--', ...curl.split(' '));
+  await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(1);
+  const [first] = await registerThree('hook');
+  await first!.close();
+  await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(5);
+  expect(accepted.map(({ type }) => type)).toEqual(['snapshot', 'join', 'join', 'join', 'leave']);
+  const revisions = accepted.map(({ revision }) => revision);
+  expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
 });

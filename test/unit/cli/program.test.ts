@@ -87,7 +87,6 @@ it.each([
   [['watch', 'web', '--exec', 'true', '--', 'true'], 'UsageError', 'two commands'],
   [['watch', 'web', '--each'], 'UsageError', 'nothing to run'],
   [['watch', 'web', '--exec', 'true', '-o', 'json'], 'UsageError', '--exec conflicts with -o'],
-  [['watch', 'web', '--webhook', 'h:80'], 'commander.invalidArgument', 'no URL'],
   [
     ['wait', 'web', '--min', '2', '--until', 'gone'],
     'UsageError',
