@@ -4,8 +4,9 @@
  */
 import { join } from 'node:path';
 import { Gauge, Registry as MetricsRegistry } from 'prom-client';
+import { connectInternal } from '../client/connect.js';
 import { findTls } from '../client/find-endpoints.js';
-import { type ClientOptions, connect } from '../client/index.js';
+import type { ClientOptions } from '../client/index.js';
 import type { Logger } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { RollcallError } from '../model/errors.js';
@@ -240,9 +241,9 @@ function createContext({ settings, endpoints, clientOptions, logger }: AgentOpti
     time: systemTime,
     logger,
     metrics: new MetricsRegistry(),
-    client: connect(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
+    client: connectInternal(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
     connect: (options) =>
-      connect(endpoints, {
+      connectInternal(endpoints, {
         ...defaults,
         ...(options.token !== undefined && { tls: tlsWithoutCertificate }),
         ...options,

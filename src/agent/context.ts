@@ -1,6 +1,7 @@
 /** The settings and dependencies that all parts of the agent share. */
 import type { Registry } from 'prom-client';
-import type { Client, ClientOptions } from '../client/index.js';
+import type { InternalClient } from '../client/api/internal.js';
+import type { ClientOptions } from '../client/index.js';
 import type { Logger, Time } from '../lib/environment.js';
 
 export interface AgentSettings {
@@ -27,12 +28,12 @@ export interface AgentContext {
   /** The registry that `/metrics` serves. Names start with `rollcall_agent_`. */
   readonly metrics: Registry;
   /** The agent's own client, with its token and the disk cache. */
-  readonly client: Client;
+  readonly client: InternalClient;
   /**
    * Opens another client with the agent's endpoints, TLS settings and namespace. It has the agent's
    * credentials unless `options.token` is set; then it has only that token.
    */
-  connect(options: ClientOptions): Client;
+  connect(options: ClientOptions): InternalClient;
 }
 
 export interface Listener {

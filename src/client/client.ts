@@ -15,6 +15,7 @@ import { toPlainMessage } from '../rpc/protobuf-schema.js';
 import { services } from '../rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
+import type { InternalClient, PruneResumedOptions } from './api/internal.js';
 import { EndSignal } from './core/async-context.js';
 import type { ChannelFactory } from './core/channel.js';
 import { runCloseHooks } from './core/close-hooks.js';
@@ -89,7 +90,7 @@ const DEFAULT_SESSION: SessionConfig = {
  */
 const SUBSET_SEED_COUNT = 2 ** 32;
 
-export class RollcallClient extends TreeCalls implements api.Client {
+export class RollcallClient extends TreeCalls implements InternalClient {
   readonly admin: api.Admin;
   readonly #context: ClientContext;
   readonly #adminRpc: AdminRpc;
@@ -180,7 +181,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return this.#closePromise;
   }
 
-  async pruneResumed(options: api.PruneResumedOptions = {}): Promise<void> {
+  async pruneResumed(options: PruneResumedOptions = {}): Promise<void> {
     checkOptions('pruneResumed', options);
     await this.#registrations.pruneResumed(options);
   }

@@ -8,6 +8,7 @@ import { systemTime } from '../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
 import { normalizeNamespace } from '../model/namespace.js';
 import { messageWithoutCode } from '../rpc/error-conversion.js';
+import type { InternalClient } from './api/internal.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
 import { createSecurityProvider } from './core/channel-security.js';
@@ -34,10 +35,17 @@ import type { Client, ClientOptions } from './types.js';
  * await client.ready();
  * ```
  */
-export function connect(
+export const connect: (endpoints?: string | readonly string[], options?: ClientOptions) => Client =
+  connectInternal;
+
+/**
+ * The same function as `connect`, with a return type that includes the agent's methods.
+ * @internal
+ */
+export function connectInternal(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
-): Client {
+): InternalClient {
   const config = resolveClientConfig(options);
   const { tls = findTls(), log, insecure } = config;
   const tokenProvider = createTokenSource(config.token, log);

@@ -1,5 +1,7 @@
 /** SDK clients for the tests of `npm test`. */
-import * as sdk from '../../src/client/index.js';
+import type { InternalClient } from '../../src/client/api/internal.js';
+import { connectInternal } from '../../src/client/connect.js';
+import type { ClientOptions } from '../../src/client/index.js';
 import { WAIT_TIMEOUT_MS } from './timeouts.js';
 
 /**
@@ -8,7 +10,7 @@ import { WAIT_TIMEOUT_MS } from './timeouts.js';
  */
 export function connect(
   endpoints: string | readonly string[],
-  options: sdk.ClientOptions = {},
-): sdk.Client {
-  return sdk.connect(endpoints, { timeoutMs: WAIT_TIMEOUT_MS, ...options });
+  options: ClientOptions = {},
+): InternalClient {
+  return connectInternal(endpoints, { timeoutMs: WAIT_TIMEOUT_MS, ...options });
 }

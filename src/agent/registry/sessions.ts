@@ -1,5 +1,6 @@
 /** The agent's clients and sessions: one for each identity that has registered an instance. */
-import type { Client, StoredSession } from '../../client/index.js';
+import type { InternalClient } from '../../client/api/internal.js';
+import type { StoredSession } from '../../client/index.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { sleep } from '../../lib/time/timeout.js';
@@ -28,7 +29,7 @@ export class IdentitySession {
   readonly #context: AgentContext;
   readonly #files: StateFiles<SessionFile>;
   readonly #token: string | undefined;
-  readonly #client: Client;
+  readonly #client: InternalClient;
   readonly #sessionOptions: InstanceSyncDeps['sessionOptions'];
   readonly #syncs = new Set<InstanceSync>();
   readonly #closeController = new AbortController();

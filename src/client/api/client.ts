@@ -1,7 +1,6 @@
 /** Public types for the client, its sessions and cluster member status. */
 
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
-import type { ServiceReport } from '../../model/call-stats.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './call-statistics.js';
 import type * as roll from './catalog.js';
@@ -99,13 +98,6 @@ export interface SessionStore {
   save(session: StoredSession | undefined): Promise<void>;
 }
 
-/**
- * Options for `Client.pruneResumed`.
- * @internal
- */
-export type PruneResumedOptions = CallOptions &
-  Pick<roll.RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
-
 /** Exponential backoff between connection attempts. */
 export interface RetryPolicy {
   /**
@@ -159,17 +151,6 @@ export interface Client extends Tree, AsyncDisposable {
   ready(options?: CallOptions): Promise<Client>;
   /** Closes the client: deregisters its instances, closes its sessions and ends all iterators. */
   close(): Promise<void>;
-  /**
-   * Like `close`, but leaves the instances registered until their sessions expire or are resumed.
-   * @internal
-   */
-  detach(): Promise<void>;
-  /**
-   * Deregisters the instances of the resumed session that `register` has not adopted. It opens the
-   * session if necessary, which then stays open until the client closes. Needs a `sessionStore`.
-   * @internal
-   */
-  pruneResumed(options?: PruneResumedOptions): Promise<void>;
 
   /** Opens a new session, which can own ephemeral nodes. */
   session(options?: SessionOptions): Promise<Session>;
@@ -182,23 +163,6 @@ export interface Client extends Tree, AsyncDisposable {
 
   /** Lists all services with their instance counts and health. */
   services(options?: CallOptions): Promise<readonly roll.ServiceSummary[]>;
-  /**
-   * Returns the names of the services in the disk cache, without contacting the cluster.
-   * @internal
-   */
-  cachedServices(): Promise<readonly string[]>;
-  /**
-   * Reports that a client of this process has polled a service, `intervalMs` after its previous
-   * poll, so that draining instances wait for it. An empty name stands for all services.
-   * @internal
-   */
-  reportPoll(service: string, intervalMs: number): void;
-  /**
-   * Reports the untimed calls of a client of this process as its own. Returns false if too much is
-   * waiting to be reported.
-   * @internal
-   */
-  forwardCalls(report: ServiceReport): boolean;
   /** Returns the instances of a service, in registration order. */
   instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
   /**

@@ -15,6 +15,7 @@ import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../model/instance
 import { validateName } from '../../model/path.js';
 import { validateString } from '../../rpc/protobuf-schema.js';
 import { codec } from '../../rpc/service-definitions.js';
+import type { PruneResumedOptions } from '../api/internal.js';
 import type * as api from '../types.js';
 
 export function check(option: string, isValid: boolean, expected: string): asserts isValid {
@@ -274,7 +275,7 @@ const OPTIONS_BY_CALL = {
     ...CALL_OPTIONS,
     sessionTimeoutMs: true,
     graceMs: true,
-  } satisfies OptionSchemaFor<api.PruneResumedOptions>,
+  } satisfies OptionSchemaFor<PruneResumedOptions>,
   'health check': {
     id: true,
     kind: true,

@@ -14,6 +14,7 @@ import {
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../model/limits.js';
 import { splitChecks } from '../../model/periodic-check.js';
+import type { PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
@@ -171,7 +172,7 @@ export class Registrations {
     await Promise.all([...this.#registrations].map((registration) => registration.detach()));
   }
 
-  async pruneResumed(options: api.PruneResumedOptions): Promise<void> {
+  async pruneResumed(options: PruneResumedOptions): Promise<void> {
     const session = this.#resumableSession;
     check('sessionStore', session !== undefined, 'set to use pruneResumed');
     this.#deps.checkOpen(options.signal);
@@ -255,7 +256,7 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
 }
 
-function checkTimeouts(options: api.PruneResumedOptions): void {
+function checkTimeouts(options: PruneResumedOptions): void {
   checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
   checkNonNegativeInteger('graceMs', options.graceMs);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);

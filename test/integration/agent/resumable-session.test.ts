@@ -1,5 +1,6 @@
 /** Tests the SDK's resumable sessions, on which the restart of an agent relies. */
 import { describe, expect, onTestFinished, test } from 'vitest';
+import type { InternalClient } from '../../../src/client/api/internal.js';
 import type {
   Client,
   RegisterOptions,
@@ -34,8 +35,9 @@ async function setUp() {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const store = new MemoryStore();
-  const start = (sessionStore: SessionStore = store) => cluster.connect({ sessionStore });
-  return { cluster, store, start, observer: cluster.connect() };
+  const start = (sessionStore: SessionStore = store) =>
+    cluster.connect({ sessionStore }) as InternalClient;
+  return { cluster, store, start, observer: cluster.connect() as InternalClient };
 }
 
 function register(client: Client, id: string, options: RegisterOptions = {}) {
@@ -243,11 +245,11 @@ test('a client that may only register and read its service adopts and prunes', a
   const admin = cluster.connect({ token: adminToken });
   const token = await admin.admin.access.createToken('web', { roles: ['service:web'] });
   await admin.admin.access.setMode('enforce');
-  const first = cluster.connect({ token, sessionStore: store });
+  const first = cluster.connect({ token, sessionStore: store }) as InternalClient;
   const { instance } = await register(first, 'a');
   await register(first, 'b');
   await first.detach();
-  const second = cluster.connect({ token, sessionStore: store });
+  const second = cluster.connect({ token, sessionStore: store }) as InternalClient;
   await register(second, 'a');
   await second.pruneResumed();
   expect(await list(admin)).toEqual([instance]);

@@ -9,6 +9,7 @@ import type { AgentContext } from '../../../src/agent/context.js';
 import { FixedPorts } from '../../../src/agent/proxy/fixed-ports.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
+import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, Instance } from '../../../src/client/index.js';
 import { TestTime } from '../client/test-time.js';
 import { until } from '../drill.js';
@@ -38,8 +39,8 @@ export async function startProxyFixture() {
     time,
     logger: { debug: ignore, info: ignore, warn, error: warn },
     metrics: new Registry(),
-    client: cluster.connect(),
-    connect: (options) => cluster.connect(options),
+    client: cluster.connect() as InternalClient,
+    connect: (options) => cluster.connect(options) as InternalClient,
   };
   const proxy = await startProxy(context, { listen: '127.0.0.1:0' });
   const fixedPorts = new FixedPorts(context);

@@ -8,7 +8,8 @@ import type {
   ServiceDefinition,
 } from '../../../src/agent/registry/service-definition.js';
 import type { HostCaller, ManagedRegistration } from '../../../src/api/managed-instances.js';
-import { type ClientOptions, connect } from '../../../src/client/index.js';
+import { connectInternal } from '../../../src/client/connect.js';
+import type { ClientOptions } from '../../../src/client/index.js';
 import { FIELD_DEFAULTS } from '../../../src/model/instance.js';
 import { FastForwardClock } from '../fast-forward-clock.js';
 import { temporaryDirectory } from '../temporary-directory.js';
@@ -103,7 +104,7 @@ export class TestRegistry {
     const log = (fields: object, message: string) => void this.logs.push({ ...fields, message });
     const open = (options: ClientOptions) => {
       const token = options.token ?? this.#clientOptions.token;
-      return connect(this.#endpoints, { ...this.#clientOptions, ...options, token });
+      return connectInternal(this.#endpoints, { ...this.#clientOptions, ...options, token });
     };
     this.metrics = new MetricsRegistry();
     return {

@@ -402,7 +402,7 @@ export const LAYERS: readonly Layer[] = [
       'lib/system-random.ts',
       'protocols/consul/metadata.ts',
     ],
-    types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client/index.ts'],
+    types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client'],
     packages: ['prom-client', 'node:'],
   },
   {

@@ -1,0 +1,35 @@
+/** The part of the client that only the agent uses. The package does not export it. */
+
+import type { ServiceReport } from '../../model/call-stats.js';
+import type { RegisterOptions } from './catalog.js';
+import type { Client } from './client.js';
+import type { CallOptions } from './tree.js';
+
+/** Options for `InternalClient.pruneResumed`. */
+export type PruneResumedOptions = CallOptions &
+  Pick<RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
+
+/** A client that outlives its process and acts for other programs. `connectInternal` returns it. */
+export interface InternalClient extends Client {
+  /**
+   * Like `close`, but leaves the instances registered until their sessions expire or are resumed.
+   */
+  detach(): Promise<void>;
+  /**
+   * Deregisters the instances of the resumed session that `register` has not adopted. It opens the
+   * session if necessary, which then stays open until the client closes. Needs a `sessionStore`.
+   */
+  pruneResumed(options?: PruneResumedOptions): Promise<void>;
+  /** Returns the names of the services in the disk cache, without contacting the cluster. */
+  cachedServices(): Promise<readonly string[]>;
+  /**
+   * Reports that a client of this process has polled a service, `intervalMs` after its previous
+   * poll, so that draining instances wait for it. An empty name stands for all services.
+   */
+  reportPoll(service: string, intervalMs: number): void;
+  /**
+   * Reports the untimed calls of a client of this process as its own. Returns false if too much is
+   * waiting to be reported.
+   */
+  forwardCalls(report: ServiceReport): boolean;
+}
