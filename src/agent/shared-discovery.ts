@@ -26,7 +26,9 @@ export function leaseDiscovery(client: Client, service: string): DiscoveryLease 
   entriesByClient.set(client, entries);
   const existing = entries.get(service);
   const isOpen = existing !== undefined && existing.discovery.state !== 'CLOSED';
-  const entry = isOpen ? existing : createEntry(client.discover(service));
+  // The Consul API and DNS need the protocol data, and may lease a view that the proxy has opened.
+  const options = { withProtocolData: true };
+  const entry = isOpen ? existing : createEntry(client.discover(service, options));
   entries.set(service, entry);
   entry.leaseCount++;
   const { discovery } = entry;

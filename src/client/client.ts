@@ -287,7 +287,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
 
   discover(service: string, options: api.DiscoverOptions = {}): api.Discovery {
     checkServiceWatch('discover', service, options);
-    const { filter } = options;
+    const { filter, withProtocolData } = options;
+    const watchOptions = { filter, withProtocolData, retryIfDenied: true };
     const discovery: api.Discovery = new ServiceDiscovery(
       {
         ...this.#context,
@@ -295,8 +296,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         getSubsetSeed: () => (this.#subsetSeed ??= this.#context.random.below(SUBSET_SEED_COUNT)),
         diskCache: this.#diskCache,
         calls: this.#callStats,
-        watch: (path, signal) =>
-          this.#watch(path, { scope: 'subtree', signal, filter, retryIfDenied: true }),
+        watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) => this.instances(name),
         onClosed: (closedView) => void this.#discoveries.delete(closedView),
         createTimeoutError: this.#createTimeoutError,

@@ -434,6 +434,11 @@ export interface WatchRequest {
    * resync snapshot is sent instead.
    */
   readonly afterRevision: number | undefined;
+  /**
+   * If true, each instance that has `health` also has `protocol_data`, which is empty if the
+   * instance has none.
+   */
+  readonly withProtocolData: boolean;
   /** Name of the oneof field that is set. */
   readonly start?: 'snapshot' | 'afterRevision';
 }
@@ -462,6 +467,8 @@ export interface Event {
   readonly override: Override | undefined;
   /** Instances only: the health after the change, or the last health if the node was deleted. */
   readonly health: InstanceHealth | undefined;
+  /** See `WatchRequest.with_protocol_data`. */
+  readonly protocolData: ProtocolData | undefined;
 }
 
 /** An operator override, which drains or blocks an instance regardless of what the instance reports. */
@@ -557,6 +564,8 @@ export interface SnapshotNode {
   readonly node: Node | undefined;
   readonly override: Override | undefined;
   readonly health: InstanceHealth | undefined;
+  /** See `WatchRequest.with_protocol_data`. */
+  readonly protocolData: ProtocolData | undefined;
 }
 
 export interface Events {

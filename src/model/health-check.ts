@@ -122,7 +122,7 @@ export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): Che
 
 /** Upper bound on the encoded size of a check or a maintenance entry, excluding its free text. */
 const ENTRY_OVERHEAD_BYTES = 96;
-const UTF8_BYTES_PER_CHAR_MAX = 3;
+export const UTF8_BYTES_PER_CHAR_MAX = 3;
 
 /** Returns an upper bound on the bytes that the health adds to a message. */
 export function estimateHealthBytes(health: InstanceHealth | undefined): number {

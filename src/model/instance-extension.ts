@@ -1,9 +1,15 @@
 /**
- * The data that is stored beside an instance's node: its health, and what only members may read.
+ * The data that is stored beside an instance's node: its health, and what only adapters use.
  * Node writes cannot change it. It is deleted with the node, and replaced by a new registration.
  */
 
-import type { CheckDefinition, CheckSpec, InstanceHealth } from './health-check.js';
+import {
+  type CheckDefinition,
+  type CheckSpec,
+  estimateHealthBytes,
+  type InstanceHealth,
+  UTF8_BYTES_PER_CHAR_MAX,
+} from './health-check.js';
 import type { Revision } from './id-types.js';
 
 /**
@@ -38,7 +44,7 @@ export interface CheckWrite {
 }
 
 export interface InstanceExtension {
-  /** The only part that is sent to clients. */
+  /** The only part that is sent to all clients. */
   readonly health: InstanceHealth;
   /** The definitions of the checks that the cluster manages, by check id. */
   readonly definitions: ReadonlyMap<string, CheckDefinition>;
@@ -71,6 +77,7 @@ export interface ManagedFilter {
 }
 
 const NO_DEFINITIONS: InstanceExtension['definitions'] = new Map();
+const OMITTED_DEFINITIONS: InstanceExtension['definitions'] = new Map();
 
 /** Returns whether the extension comes from `toClientExtension`, and so has only the health. */
 export function isClientExtension({ definitions }: InstanceExtension): boolean {
@@ -80,6 +87,22 @@ export function isClientExtension({ definitions }: InstanceExtension): boolean {
 /** Returns the extension as a client holds it, with nothing but the health. */
 export function toClientExtension(health: InstanceHealth): InstanceExtension {
   return { health, definitions: NO_DEFINITIONS };
+}
+
+/** Returns the extension as a client holds it whose watch has asked for protocol data. */
+export function toAdapterExtension(
+  health: InstanceHealth,
+  { protocol, json }: { readonly protocol?: unknown; readonly json?: unknown },
+): InstanceExtension {
+  const extension = { health, definitions: OMITTED_DEFINITIONS };
+  const isKnown = (protocol === 'consul' || protocol === 'eureka') && typeof json === 'string';
+  return isKnown ? { ...extension, protocolData: { protocol, json } } : extension;
+}
+
+/** Returns an upper bound on the bytes that an extension adds to a watch event or a snapshot. */
+export function estimateExtensionBytes(extension: InstanceExtension | undefined): number {
+  const characterCount = extension?.protocolData?.json.length ?? 0;
+  return estimateHealthBytes(extension?.health) + UTF8_BYTES_PER_CHAR_MAX * characterCount;
 }
 
 /**

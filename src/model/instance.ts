@@ -120,7 +120,8 @@ export interface Instance extends InstanceSpec {
   /** Set while the instance is in maintenance mode, which makes it DOWN. */
   readonly maintenance?: readonly Maintenance[];
   /**
-   * Set only inside a member, for its protocol adapters. It is never sent to a client.
+   * Set only for the protocol adapters of a member or an agent. An agent has only the health and
+   * the protocol data.
    * @internal
    */
   readonly extension?: InstanceExtension;
@@ -142,7 +143,7 @@ export interface Instance extends InstanceSpec {
   readonly restored?: true;
 }
 
-/** Returns the instance without its extension, which must never leave a member. */
+/** Returns the instance without its extension, which is not part of any response. */
 export function toPublicInstance(instance: Instance): Instance {
   if (instance.extension === undefined) return instance;
   const { extension: _, nodeRevision: __, ...publicFields } = instance;

@@ -22,7 +22,11 @@ import {
   pickRegistrationFields,
   toPublicInstance,
 } from '../model/instance.js';
-import { type InstanceExtension, toClientExtension } from '../model/instance-extension.js';
+import {
+  type InstanceExtension,
+  toAdapterExtension,
+  toClientExtension,
+} from '../model/instance-extension.js';
 import {
   type NodeKind,
   type NodeStat,
@@ -104,23 +108,25 @@ export function fromNodeMessage(message: wire.Node): TreeNode {
   };
 }
 
-/** Converts the override and the health of an instance in a watch event or a snapshot. */
+/** Converts the override and the extension of an instance in a watch event or a snapshot. */
 export function fromInstanceMetadata({
   override,
   health,
-}: Pick<wire.SnapshotNode, 'override' | 'health'>): Pick<TreeNode, 'override' | 'extension'> {
+  protocolData,
+}: Omit<wire.SnapshotNode, 'node'>): Pick<TreeNode, 'override' | 'extension'> {
   return {
     ...(override !== undefined && { override: fromOverrideMessage(override) }),
-    ...(health !== undefined && { extension: fromHealthMessage(health) }),
+    ...(health !== undefined && { extension: toExtension(health, protocolData) }),
   };
 }
 
-function fromHealthMessage(message: wire.InstanceHealth): InstanceExtension {
-  return toClientExtension({
+function toExtension(message: wire.InstanceHealth, data?: wire.ProtocolData): InstanceExtension {
+  const health = {
     checks: message.checks.map(fromCheckMessage),
     maintenance: message.maintenance.map(fromMaintenanceMessage),
     revision: asRevision(message.revision),
-  });
+  };
+  return data === undefined ? toClientExtension(health) : toAdapterExtension(health, data);
 }
 
 /** Converts a check. A status from a later version counts as critical, and a kind as custom. */
@@ -161,7 +167,7 @@ export function toEventsMessage(batch: EventBatch): Outgoing<wire.Events> {
   return { revision: batch.revision, events: batch.events.map(toEventMessage) };
 }
 
-function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
+export function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
   return {
     type: EVENT_TYPES.indexOf(event.type),
     node: toNodeMessage(event),

@@ -7,7 +7,7 @@ import { getExpectedCount } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { countBefore } from '../lib/collections/binary-search.js';
-import { estimateHealthBytes } from '../model/health-check.js';
+import { estimateExtensionBytes } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { type CreationOrder, compareByCreation, READ, type TreeNode } from '../model/node.js';
 import { childPath, comparePaths, isWithin, lastPathSegment, ROOT } from '../model/path.js';
@@ -201,8 +201,8 @@ class PageBuilder {
   #add(node: NodeRecord): boolean {
     const withData = this.#limits.withData && canRead(node, this.#principal);
     const treeNode = toTreeNode(node, this.#state, withData);
-    const healthBytes = estimateHealthBytes(treeNode.extension?.health);
-    const bytes = node.path.length + treeNode.data.length + healthBytes;
+    const extensionBytes = estimateExtensionBytes(treeNode.extension);
+    const bytes = node.path.length + treeNode.data.length + extensionBytes;
     if (this.#nodes.length > 0 && this.#isFull(bytes)) return false;
     this.#bytes += bytes;
     this.#nodes.push(treeNode);

@@ -13,7 +13,6 @@ import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { createAgentRoutes } from './consul-agent-routes.js';
-import { withConsulData } from './consul-catalog.js';
 import { createClusterAccess } from './consul-cluster.js';
 import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
@@ -67,7 +66,7 @@ function createBackend(
   return {
     ...createListenerDeps(context, listen),
     metrics: { request: () => {}, plaintext: () => {} },
-    deps: { time, catalogCache: withConsulData(catalog, context.client) },
+    deps: { time, catalogCache: catalog },
     hostCheck: createHostCheck(context),
     authenticate: async (authorization) => ({
       identity: identities.identify(parseBearerToken(authorization)),

@@ -29,7 +29,8 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     this.state = undefined;
     this.#entry = undefined;
     this.#currentAtMs = this.time.nowMs();
-    this.#watch = this.#client.watch(SERVICES_ROOT, { scope: 'subtree' }).subscribe(
+    const options = { scope: 'subtree', withProtocolData: true } as const;
+    this.#watch = this.#client.watch(SERVICES_ROOT, options).subscribe(
       (event) => this.#onEvent(event),
       (error) => this.end(error ?? createClosedError()),
     );

@@ -277,6 +277,12 @@ export interface DiscoverOptions {
   /** Options for zone-aware routing, outlier detection, circuit breakers, limits and retries. */
   readonly balancing?: BalancingOptions | undefined;
   readonly signal?: AbortSignal | undefined;
+  /**
+   * If true, instances have their `extension` with Consul's or Eureka's fields, also when they come
+   * from the disk cache.
+   * @internal
+   */
+  readonly withProtocolData?: boolean | undefined;
 }
 
 /** Options for `Discovery.pick`. */

@@ -278,6 +278,11 @@ export interface WatchOptions {
    * `fail` ends the watch with OVERLOADED.
    */
   readonly onOverflow?: 'resync' | 'fail' | undefined;
+  /**
+   * If true, the `extension` of an instance's node has its Consul or Eureka fields.
+   * @internal
+   */
+  readonly withProtocolData?: boolean | undefined;
 }
 
 /** A change to one node, as delivered by a watch. */

@@ -246,6 +246,7 @@ const OPTIONS_BY_CALL = {
     signal: true,
     buffer: true,
     onOverflow: true,
+    withProtocolData: true,
   } satisfies OptionSchemaFor<api.WatchOptions>,
   session: {
     timeoutMs: true,
@@ -292,6 +293,7 @@ const OPTIONS_BY_CALL = {
     balancer: true,
     balancing: BALANCING_OPTIONS,
     signal: true,
+    withProtocolData: true,
   } satisfies OptionSchemaFor<api.DiscoverOptions>,
   watchInstances: {
     filter: FILTER_OPTIONS,

@@ -153,7 +153,7 @@ export class WatchSet implements WatchConnection {
     this.#running.set(id, watch);
     this.#ids.set(watch, id);
     this.#unconfirmedIds.add(id);
-    const message = watch.assembler.start();
+    const message = { ...watch.assembler.start(), withProtocolData: watch.withProtocolData };
     return { ...createEnvelope(id), watch: message, watchFilter: toFilterMessage(watch.filter) };
   }
 

@@ -52,6 +52,7 @@ export interface TreeWatchOptions extends api.WatchOptions {
 export class TreeWatch implements api.Watch {
   readonly assembler: WatchAssembler;
   readonly filter: InstanceFilter | undefined;
+  readonly withProtocolData: boolean;
   readonly #connection: WatchConnection;
   readonly #buffer: EventBuffer;
   readonly #onOverflow: 'resync' | 'fail';
@@ -75,6 +76,7 @@ export class TreeWatch implements api.Watch {
       getEpoch: () => connection.clusterEpoch,
     });
     this.filter = options.filter;
+    this.withProtocolData = options.withProtocolData === true;
     this.#retryIfDenied = options.retryIfDenied === true;
     this.#connection = connection;
     this.#buffer = new EventBuffer(Math.max(1, options.buffer ?? WATCH_EVENTS_DEFAULT));

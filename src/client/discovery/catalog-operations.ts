@@ -11,7 +11,6 @@ import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
 import type { CheckReport } from '../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import {
@@ -106,12 +105,7 @@ export function planGetInstanceNode(path: string): OperationPlan<TreeNode | unde
   const body = { get: { path, ...LINEARIZABLE, withProtocolData: true } };
   const parseResponse = (response: OperationResponse): TreeNode | undefined => {
     const result = expectResult(response, response.get);
-    if (result.node === undefined) return undefined;
-    const node = { ...toTreeNode(result.node), ...fromInstanceMetadata(result) };
-    if (result.protocolData === undefined || node.extension === undefined) return node;
-    const { protocol, json } = result.protocolData;
-    const protocolData = { protocol, json } as ProtocolData;
-    return { ...node, extension: { ...node.extension, protocolData } };
+    return result.node && { ...toTreeNode(result.node), ...fromInstanceMetadata(result) };
   };
   return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
 }

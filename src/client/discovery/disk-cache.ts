@@ -20,6 +20,7 @@ import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs
 import { DISK_CACHE_FILE_BYTES_MAX, DISK_CACHE_FILES_MAX } from '../../model/client-limits.js';
 import { asRevision } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
+import { toAdapterExtension } from '../../model/instance-extension.js';
 import type { Override } from '../../model/node.js';
 import { validateName } from '../../model/path.js';
 import { fromStatMessage } from '../../rpc/proto-conversions.js';
@@ -491,11 +492,13 @@ function parseSettings(value: unknown): api.ServiceSettingsView | undefined {
  */
 function encodeLine(instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
-  const { suspect, restored, checks, maintenance } = instance;
+  const { suspect, restored, checks, maintenance, nodeRevision, extension } = instance;
+  const health = { suspect, restored, checks, maintenance };
+  const adapterFields = { nodeRevision, protocolData: extension?.protocolData };
   const override = instance.override && encodeOverride(instance.override);
   const nodeMetadata = { id, sequence, revision, createRevision, ordinal, incarnation, override };
   const data = Buffer.from(encodeInstance(instance)).toString();
-  return `${data}\t${JSON.stringify({ ...nodeMetadata, suspect, restored, checks, maintenance })}\n`;
+  return `${data}\t${JSON.stringify({ ...nodeMetadata, ...health, ...adapterFields })}\n`;
 }
 
 /**
@@ -526,11 +529,20 @@ function decodeLine(service: string, line: Buffer): Instance | undefined {
   const override = parseOverride(nodeMetadata.override);
   const node = { path: instancePath(service, id), data: line.subarray(0, tabIndex), stat };
   const decoded = decodeInstance(override === undefined ? node : { ...node, override });
-  const hasHealth = 'checks' in nodeMetadata || 'maintenance' in nodeMetadata;
-  const instance =
-    decoded && hasHealth ? { ...decoded, ...parseCachedHealth(nodeMetadata) } : decoded;
-  if (instance === undefined || nodeMetadata.suspect !== true) return instance;
-  return { ...instance, suspect: true, ...(nodeMetadata.restored === true && { restored: true }) };
+  return decoded && { ...decoded, ...parseInstanceMetadata(nodeMetadata, decoded) };
+}
+
+/** Parses the fields of an instance that the encoding of its node lacks. */
+function parseInstanceMetadata(metadata: JsonObject, { revision }: Instance): Partial<Instance> {
+  const { suspect, restored, nodeRevision, protocolData } = metadata;
+  const fields: Partial<Instance> = {
+    ...parseCachedHealth(metadata),
+    ...(suspect === true && { suspect, ...(restored === true && { restored }) }),
+  };
+  if (!isCount(nodeRevision)) return fields;
+  const { checks = [], maintenance = [] } = fields;
+  const extension = toAdapterExtension({ checks, maintenance, revision }, protocolData ?? {});
+  return { ...fields, extension, nodeRevision: asRevision(nodeRevision) };
 }
 
 function parseOverride(value: unknown): Override | undefined {

@@ -59,6 +59,7 @@ export class ServiceCache {
    */
   readonly snapshots: ObservableValue<api.InstanceSet>;
   readonly #service: string;
+  readonly #needsProtocolData: boolean;
   readonly #deps: ServiceCacheDeps;
   readonly #listener: ServiceCacheListener;
   /** The service's nodes as received from the watch. */
@@ -88,6 +89,7 @@ export class ServiceCache {
   ) {
     const { service, filter, signal } = options;
     this.#service = service;
+    this.#needsProtocolData = options.withProtocolData === true;
     this.#deps = deps;
     this.#listener = listener;
     this.#authErrors = new AuthErrorTracker(deps.log, { service });
@@ -322,7 +324,9 @@ export class ServiceCache {
     if (!isCompatibleEpoch(clusterEpoch, this.#view.clusterEpoch)) return false;
     const { source } = this.#cacheState;
     const isOlder = source.type === 'unconfirmed' && revision < source.emptiedAt;
-    if (isOlder || (instances.length > 0 && revision < viewRevision)) return false;
+    // A read has no protocol data, and the watch would not deliver its instances again.
+    const mustAwaitWatch = revision < viewRevision || this.#needsProtocolData;
+    if (isOlder || (instances.length > 0 && mustAwaitWatch)) return false;
     if (revision >= viewRevision) this.#view.replaceWith(list);
     this.#dispatch({ type: 'read', isEmpty: this.#view.instances.length === 0 });
     this.#publish();

@@ -45,7 +45,7 @@ import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { tooManyCalls } from './unary-calls.js';
-import { encodeWatchResponses } from './watch-encoder.js';
+import { encodeWatchResponses, type WatchFormat } from './watch-encoder.js';
 
 type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
 
@@ -62,8 +62,8 @@ export class SessionStream extends AttachedCall {
   /** The source address of the stream's connection. */
   readonly #sourceAddress: string;
   readonly #pending = new Map<number, PendingOperation>();
-  /** The instance filters of filtered watches, by watch ID. */
-  readonly #watchFilters = new Map<number, SharedFilter>();
+  /** The formats of the watches that have a filter or want protocol data, by watch ID. */
+  readonly #watchFormats = new Map<number, WatchFormat>();
   readonly #frames = new StreamFrames();
   readonly #principal: Principal;
   readonly #acks = new AckValidator();
@@ -165,7 +165,7 @@ export class SessionStream extends AttachedCall {
     const name = message.operation;
     if (name === 'unwatch') {
       requests.push({ type: 'unwatch', watch: message.unwatch! });
-      this.#watchFilters.delete(message.unwatch!);
+      this.#watchFormats.delete(message.unwatch!);
       return this.#frames.add({ response: { id, done: 0 } });
     }
     const error = this.#checkAdmission(id);
@@ -217,7 +217,7 @@ export class SessionStream extends AttachedCall {
         return this.#respond(delivery, now);
       case 'events':
       case 'snapshot':
-        for (const bytes of encodeWatchResponses(delivery, this.#watchFilters.get(delivery.watch)))
+        for (const bytes of encodeWatchResponses(delivery, this.#watchFormats.get(delivery.watch)))
           this.#frames.addWatch(delivery.watch, bytes);
         return;
       case 'evicted':
@@ -232,7 +232,7 @@ export class SessionStream extends AttachedCall {
     if (pendingOperation === undefined) return;
     this.#pending.delete(delivery.id);
     this.#recordAttach(delivery);
-    this.#recordWatchFilter(delivery, pendingOperation);
+    this.#recordWatchFormat(delivery, pendingOperation);
     const code = addResponse(
       this.#frames,
       delivery,
@@ -261,19 +261,19 @@ export class SessionStream extends AttachedCall {
   }
 
   /**
-   * Stores the instance filter of a watch that has just started successfully, replacing that of any
-   * earlier watch with the same ID.
+   * Stores the format of a watch that has just started successfully, replacing that of any earlier
+   * watch with the same ID.
    */
-  #recordWatchFilter(
+  #recordWatchFormat(
     delivery: SuccessDelivery | FailureDelivery,
     { operation, responseState }: PendingOperation,
   ): void {
     if (delivery.type !== 'outcome') return;
     const { id, isWatching } = delivery;
-    if (isWatching) this.#watchFilters.delete(id);
+    if (isWatching) this.#watchFormats.delete(id);
     if (operation !== WATCH) return;
-    if (responseState === undefined) this.#watchFilters.delete(id);
-    else this.#watchFilters.set(id, responseState as SharedFilter);
+    if (responseState === undefined) this.#watchFormats.delete(id);
+    else this.#watchFormats.set(id, responseState as WatchFormat);
   }
 
   #send(): void {
@@ -390,7 +390,7 @@ const OPERATIONS: {
   deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };
 
-/** Builds a watch request, and attaches the filter that its events must pass. */
+/** Builds a watch request, and attaches the format of its responses unless it is the default. */
 function watch(
   message: wire.WatchRequest,
   header: RequestHeader,
@@ -400,8 +400,10 @@ function watch(
   const filter = parseInstanceFilter(watchFilter);
   if (filter instanceof RollcallError) return filter;
   const request = toWatchRequest(message, header);
-  if (request instanceof RollcallError || filter === undefined) return request;
-  return { ...request, responseContext: new SharedFilter(filter) };
+  const { withProtocolData } = message;
+  if (request instanceof RollcallError || !(filter || withProtocolData)) return request;
+  const format: WatchFormat = { filter: filter && new SharedFilter(filter), withProtocolData };
+  return { ...request, responseContext: format };
 }
 
 const operationsByName = new Map<string | undefined, StreamOperationSpec>(

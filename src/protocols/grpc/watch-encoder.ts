@@ -11,10 +11,10 @@ import type * as wire from '../../gen/index.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
-import { estimateHealthBytes } from '../../model/health-check.js';
+import { estimateExtensionBytes } from '../../model/instance-extension.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import type { Override, TreeNode } from '../../model/node.js';
-import { toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
+import { toEventMessage, toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
 import { codec } from '../../rpc/service-definitions.js';
 import type { Delivery, WatchStart } from '../../server/member-api.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
@@ -31,24 +31,51 @@ export const encodeEventBatch = memoizeWeak(({ revision, events }: EventBatch): 
   ),
 );
 
+/** Like `encodeEventBatch`. Only agents ask for protocol data, so it needs no fast encoder. */
+const encodeEventBatchWithProtocolData = memoizeWeak(({ revision, events }: EventBatch) =>
+  chunkByBytes(events).map((part, i, chunks) => {
+    const messages = part.map((event) => addProtocolData(toEventMessage(event), event));
+    const more = i < chunks.length - 1;
+    return codec('WatchResponse').encode({ events: { revision, events: messages, more } });
+  }),
+);
+
+const NO_PROTOCOL_DATA = { protocol: '', json: '' };
+
+function addProtocolData<Message>(message: Message, { extension }: Sized) {
+  return { ...message, protocolData: extension && (extension.protocolData ?? NO_PROTOCOL_DATA) };
+}
+
+/** The options of a watch that affect only the encoding of its responses. */
+export interface WatchFormat {
+  readonly filter?: SharedFilter | undefined;
+  readonly withProtocolData?: boolean;
+}
+
 type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
 /**
  * Encodes one chunk of a snapshot as WatchResponses, split so that none exceeds the receiver's size
  * limit.
  */
-export function encodeWatchSnapshot(snapshot: SnapshotDelivery): Buffer[] {
+export function encodeWatchSnapshot(
+  snapshot: SnapshotDelivery,
+  { filter, withProtocolData }: WatchFormat = {},
+): Buffer[] {
   const { revision, resync, isEpochChanged: epochChanged, restarted } = snapshot;
-  const parts = chunkByBytes(snapshot.nodes);
+  const parts = chunkByBytes(filter?.nodes(snapshot.nodes) ?? snapshot.nodes);
+  const toMessage = withProtocolData
+    ? (node: TreeNode) => addProtocolData(toSnapshotNodeMessage(node), node)
+    : toSnapshotNodeMessage;
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;
     const flags = { complete, resync, epochChanged, restarted: restarted && i === 0 };
-    const message = { nodes: nodes.map(toSnapshotNodeMessage), revision, ...flags };
+    const message = { nodes: nodes.map(toMessage), revision, ...flags };
     return codec('WatchResponse').encode({ snapshot: message });
   });
 }
 
-/** Upper bound on a node's encoded size, excluding its path, data, override and health. */
+/** Upper bound on a node's encoded size, excluding its path, data, override and extension. */
 const NODE_OVERHEAD_BYTES = 128;
 
 type Sized = Pick<TreeNode, 'path' | 'data' | 'override' | 'extension'>;
@@ -74,8 +101,8 @@ function chunkByBytes<T extends Sized>(nodes: readonly T[]): (readonly T[])[] {
 
 function estimateSize({ path, data, override, extension }: Sized): number {
   const characterCount = path.length + (override === undefined ? 0 : textLength(override));
-  const healthBytes = estimateHealthBytes(extension?.health);
-  return NODE_OVERHEAD_BYTES + data.length + healthBytes + UTF8_BYTES_PER_CHAR_MAX * characterCount;
+  const bytes = data.length + estimateExtensionBytes(extension);
+  return NODE_OVERHEAD_BYTES + bytes + UTF8_BYTES_PER_CHAR_MAX * characterCount;
 }
 
 function textLength({ action, actor, reason }: Override): number {
@@ -86,15 +113,15 @@ function textLength({ action, actor, reason }: Override): number {
  * Encodes a watch update as WatchResponse messages. Returns an empty list if the update is not of a
  * kind that watches report, or if the filter excludes all its events.
  */
-export function encodeWatchResponses(delivery: Delivery, filter?: SharedFilter): readonly Buffer[] {
+export function encodeWatchResponses(delivery: Delivery, format?: WatchFormat): readonly Buffer[] {
   switch (delivery.type) {
     case 'events': {
-      const batch = filter === undefined ? delivery.batch : filter.filterEvents(delivery.batch);
-      return batch === undefined ? [] : encodeEventBatch(batch);
+      const batch = format?.filter ? format.filter.filterEvents(delivery.batch) : delivery.batch;
+      const encode = format?.withProtocolData ? encodeEventBatchWithProtocolData : encodeEventBatch;
+      return batch === undefined ? [] : encode(batch);
     }
     case 'snapshot':
-      if (filter === undefined) return encodeWatchSnapshot(delivery);
-      return encodeWatchSnapshot({ ...delivery, nodes: filter.nodes(delivery.nodes) });
+      return encodeWatchSnapshot(delivery, format);
     case 'bookmark':
       return [codec('WatchResponse').encode({ bookmark: delivery.revision })];
     case 'stale':
@@ -117,8 +144,11 @@ export function watch(context: GrpcContext, call: Call): RollcallError | undefin
 }
 
 class WatchCall extends AttachedCall {
+  readonly #format: WatchFormat;
+
   constructor(context: GrpcContext, call: Call, watchRequest: WatchStart) {
     super(context, call);
+    this.#format = { withProtocolData: call.request.withProtocolData };
     this.attachment.submit([watchRequest]);
   }
 
@@ -126,7 +156,7 @@ class WatchCall extends AttachedCall {
     for (const delivery of batch) {
       const rejection = getRejection(delivery);
       if (rejection !== undefined) return this.fail(rejection.error);
-      for (const bytes of encodeWatchResponses(delivery)) this.writer.write(bytes);
+      for (const bytes of encodeWatchResponses(delivery, this.#format)) this.writer.write(bytes);
     }
   }
 }

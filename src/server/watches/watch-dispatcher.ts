@@ -10,8 +10,8 @@ import { UsageCounter } from '../../admission/fair-share.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { assert } from '../../lib/assert.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
-import { estimateHealthBytes } from '../../model/health-check.js';
 import { asRevision, type Revision } from '../../model/id-types.js';
+import { estimateExtensionBytes } from '../../model/instance-extension.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
@@ -429,7 +429,7 @@ function groupByChannel(watches: readonly Watch[]): ChannelRouter<ChannelGroup> 
 function estimateBytes(items: readonly Pick<TreeEvent, 'path' | 'data' | 'extension'>[]): number {
   let bytes = ITEM_BYTES;
   for (const { path, data, extension } of items)
-    bytes += ITEM_BYTES + path.length + data.length + estimateHealthBytes(extension?.health);
+    bytes += ITEM_BYTES + path.length + data.length + estimateExtensionBytes(extension);
   return bytes;
 }
 

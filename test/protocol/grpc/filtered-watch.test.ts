@@ -76,3 +76,18 @@ it('a filtered SDK view stays up to date as instances start and stop matching', 
   await eventually(hasInstances(''));
   await client.close();
 });
+
+it('only a watch that asks for protocol data receives it, in snapshots and in events', async () => {
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  await using client = connect(harness.address);
+  const protocolData = { protocol: 'consul', json: '{"id":"a"}' } as const;
+  const fields = { address: '10.0.0.1', port: 1, tags: { 'mirrored-from': 'test' } };
+  await client.register('w9', fields, { id: 'a', protocolData });
+  const plain = await client.discover('w9').ready();
+  const detailed = await client.discover('w9', { withProtocolData: true }).ready();
+  await client.register('w9', fields, { id: 'b', protocolData });
+  await Promise.all([plain.ready({ min: 2 }), detailed.ready({ min: 2 })]);
+  expect(plain.instances.map(({ extension }) => extension)).toEqual([undefined, undefined]);
+  const extension = { protocolData };
+  expect(detailed.instances).toMatchObject([{ extension }, { extension }]);
+});

@@ -18,6 +18,7 @@ import {
 import { DISK_CACHE_FILES_MAX } from '../../../src/model/client-limits.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
+import { toAdapterExtension } from '../../../src/model/instance-extension.js';
 import {
   CACHE_KEY,
   cachedInstanceList,
@@ -35,6 +36,17 @@ function decodeFully(bytes: Buffer, subject: CacheKey = CACHE_KEY): DecodeResult
 }
 
 describe('the disk cache format', () => {
+  test('protocol data and the revision of the node round-trip through the disk cache format', () => {
+    const withData = (id: string, protocolData: object): Instance => {
+      const { revision } = instance(id);
+      const extension = toAdapterExtension({ checks: [], maintenance: [], revision }, protocolData);
+      return { ...instance(id), extension, nodeRevision: asRevision(1) };
+    };
+    const list = [withData('a', { protocol: 'consul', json: '{"id":\t"a"}\n' }), withData('b', {})];
+    const cachedList = { ...cachedInstanceList(), instances: list };
+    expect(decodeFully(encodeToBuffer(cachedList))).toEqual({ cachedList });
+  });
+
   test('an instance list round-trips through the disk cache format', () => {
     const override = { action: 'drain', actor: 'ada', reason: 'x\t\n', until: 7 } as const;
     const drained: Instance = {

@@ -11,6 +11,7 @@ import {
   snapshot,
 } from '../../support/client/service-cache-setup.js';
 import { settle } from '../../support/client/test-time.js';
+import { instance } from '../../support/instance.js';
 
 const OTHER_EPOCH = 'c2.1';
 
@@ -79,4 +80,14 @@ test('after disaster recovery of the same cluster, the service cache keeps the i
   expect(formatCache(known)).toBe('LIVE abcdef');
   watch.receive(events(4_000_001, 'leave', { ids: 'a', cause: 'expiry' }));
   expect(formatCache(known)).toBe('LIVE bcdef');
+});
+
+test('a cache that needs protocol data takes instances only from its watch, because a read has none', async () => {
+  const { known, watch, reads } = setUp({ withProtocolData: true });
+  watch.receive(snapshot(3, []));
+  reads[0]!.resolve({ instances: [instance({ id: 'a' })], revision: 5, clusterEpoch: 'c1.1' });
+  await settle();
+  expect(formatCache(known)).toBe('LIVE ');
+  watch.receive(events(4, 'join', { ids: 'a' }));
+  expect(formatCache(known)).toBe('LIVE a');
 });
