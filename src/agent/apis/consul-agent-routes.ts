@@ -1,6 +1,4 @@
 /** Consul's /v1/agent routes for this host. They respond from local state, without the cluster. */
-import { AddressDetector } from '../../client/registration/address/address-detector.js';
-import { systemHostNetwork } from '../../client/registration/address/host-network.js';
 import { VERSION } from '../../gen/version.js';
 import { invalidArgument } from '../../model/errors.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
@@ -11,23 +9,24 @@ import type { CompatRequest, CompatRoute } from '../../protocols/http-common/com
 import type { AgentContext } from '../context.js';
 import type { LocalInstances } from '../local-instances.js';
 import { toLocalMachine } from '../local-machine.js';
+import { HostAddress } from './host-address.js';
 
-/** Maximum time that a request waits for the detection of this host's address. */
-const DETECTION_TIMEOUT_MS = 1_000;
-
-export function createAgentRoutes(
+export async function createAgentRoutes(
   context: AgentContext,
   instances: LocalInstances,
-): CompatRoute<unknown>[] {
+): Promise<CompatRoute<unknown>[]> {
   const { settings, time } = context;
   const machine = toLocalMachine(settings.host);
-  const getAddress = createAddressResolver(context);
+  const hostAddress = await HostAddress.load(context);
+  const getAddress = async () => (await hostAddress.resolve()) ?? settings.host;
   const routes = [...AGENT_WRITE_ENDPOINTS, ...AGENT_READ_ENDPOINTS].map((endpoint) => ({
     ...endpoint,
     handle: async (request: CompatRequest) => {
       rejectNamespace(request);
-      // Only the list of checks names the node, so no other route waits for the address.
-      const address = endpoint.path === '/v1/agent/checks' ? await getAddress() : machine.address;
+      // A write stores no address. Only the list of checks names the node, so no other read waits.
+      const known = endpoint.verb === 'GET' ? hostAddress.peek() : undefined;
+      const isNodeNamed = endpoint.path === '/v1/agent/checks';
+      const address = isNodeNamed ? await getAddress() : (known ?? machine.address);
       const agent = new Agent({ ...machine, address }, request, { managedInstances: instances });
       return endpoint.handle(request, agent, { time, probeContext: 'local' });
     },
@@ -52,22 +51,4 @@ function rejectNamespace({ query }: CompatRequest): void {
     throw invalidArgument(
       `ns "${namespace}" is not supported, because an agent registers only in its own namespace: omit it`,
     );
-}
-
-/** Returns a function that returns this host's address, or its name while that is unknown. */
-function createAddressResolver({ settings, client }: AgentContext): () => Promise<string> {
-  const detector = new AddressDetector(async (options) => {
-    const [status, members] = await Promise.all([client.status(options), client.members(options)]);
-    return { endpoint: status.endpoint, members: members.map(({ address }) => address) };
-  }, systemHostNetwork);
-  let detected: string | undefined;
-  return async () => {
-    if (settings.address !== undefined) return settings.address;
-    if (detected === undefined || !detector.isLocalAddress(detected))
-      detected = await detector.detect(undefined, { timeoutMs: DETECTION_TIMEOUT_MS }).then(
-        ({ address }) => address,
-        () => undefined,
-      );
-    return detected ?? settings.host;
-  };
 }

@@ -50,7 +50,7 @@ export async function startConsulApi(
   return startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
-      ...createAgentRoutes(context, options.instances),
+      ...(await createAgentRoutes(context, options.instances)),
       ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
       ...MEMBER_ROUTES,
       ...SESSION_ROUTES,

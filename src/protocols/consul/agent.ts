@@ -138,8 +138,11 @@ export class Agent {
   }
 
   /** Returns the machine's instances of the services on which the client has a permission. */
-  list(): Promise<readonly Instance[]> {
-    return this.#instances.find({ host: this.machine.host }, this.#caller);
+  async list(): Promise<readonly Instance[]> {
+    const { host, address } = this.machine;
+    const instances = await this.#instances.find({ host }, this.#caller);
+    // An instance of an agent has no detected address until the cluster has registered it.
+    return instances.map((item) => (item.address === '' ? { ...item, address } : item));
   }
 
   /** Like `list`, but only those registered with the client's token or certificate. */

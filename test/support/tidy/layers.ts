@@ -357,6 +357,7 @@ export const LAYERS: readonly Layer[] = [
       'protocols',
       'server/connection-limiter.ts',
       'client/registration/address',
+      'lib/fs',
       'agent/local-machine.ts',
     ],
     types: ['agent', 'client/index.ts'],
