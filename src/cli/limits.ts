@@ -22,3 +22,9 @@ export const JOIN_SECRET_BYTES_MAX = 1024;
  * metrics. If the descriptor limit is low, half of it is reserved.
  */
 export const DESCRIPTORS_RESERVED = 512;
+/**
+ * Maximum number of updates that wait for the command of `watch --each`, and of instances in their
+ * lists. The first equals the SDK's watch buffer, and the second limits the lists to about 32 MB.
+ */
+export const QUEUED_UPDATES_MAX = 1024;
+export const QUEUED_INSTANCES_MAX = 4_000_000;

@@ -37,8 +37,10 @@ ROLLCALL_REASON, ROLLCALL_REVISION, ROLLCALL_INSTANCES (JSON) and ROLLCALL_URLS 
 separated by spaces: splits and weights of 0 are applied, and suspects are a last resort); its standard input
 has the same data as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
 watch continues. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
-if the cluster confirmed it, never because a connection was lost. On Ctrl-C or SIGTERM this command waits for
-the current run; a second signal, or any other exit of this command, stops the run immediately.`;
+if the cluster confirmed it, never because a connection was lost. After a restore, the earlier list is kept for up
+to a minute, as in the SDK, and each change is a snapshot. With --each, a command that falls far behind gets a
+snapshot instead of the changes it missed. On Ctrl-C or SIGTERM this command waits for the current run; a second
+signal, or any other exit of this command, stops the run immediately.`;
 
 type WatchFlags = Flags & {
   readonly exec?: string | true;

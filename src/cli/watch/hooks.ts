@@ -3,26 +3,24 @@
  * is reported on stderr and never stops the watch; stdout belongs to the command.
  *
  * Memory is bounded. While the command runs, only the latest change is buffered. With `each`, the
- * watch's own buffer is the limit, and on overflow the watch restarts with a resync snapshot.
+ * queue of `watchService` is the limit, and on overflow it is replaced with a resync snapshot.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { effectiveEndpoints } from '../../catalog/routing.js';
-import { InstanceList } from '../../catalog/service-view.js';
-import type { Client, Instance, InstanceEvent } from '../../client/index.js';
+import type { Client, Instance } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { withTimeout } from '../../lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-limits.js';
-import { isRollcallError } from '../../model/errors.js';
 import type { Split } from '../../model/split.js';
 import { EXIT } from '../errors.js';
 import { type GuardedCommand, startGuarded } from '../exec/run-program.js';
 import { waitForAbort } from '../exec/signals.js';
 import { type InstanceJson, toInstanceJson } from '../json-output.js';
 import { note } from '../output.js';
-import { mergeByRevision, type SplitChange, watchSplitChanges } from './traffic-splits.js';
+import { type ServiceEvent, type ServiceUpdate, watchService } from './service-updates.js';
 
 export interface HookOptions {
   readonly command: HookCommand;
@@ -43,10 +41,10 @@ export async function runHooks(
   signal: AbortSignal,
 ): Promise<void> {
   const { command, each, timeoutMs } = hooks;
-  const changes = watchRoutedChanges(client, service, signal);
+  const updates = skipUnchangedUrls(watchService(client, service, signal));
   const notifications = each
-    ? notifyEachChange(service, changes)
-    : notifyLatestState(service, hooks, changes);
+    ? notifyEachChange(service, updates)
+    : notifyLatestState(service, hooks, updates);
   for await (const notification of notifications) {
     const code = await runHook(command, toHookInput(notification), timeoutMs);
     if (code !== 0) {
@@ -57,62 +55,40 @@ export async function runHooks(
   }
 }
 
-/**
- * A change to a service's instances or traffic split, together with the resulting instances and
- * split.
- */
-interface RoutedChange extends Omit<Change, 'event'> {
-  readonly event: Change['event'] | SplitChange['event'];
-  readonly split?: Split | undefined;
-}
+type Updates = AsyncIterable<ServiceUpdate>;
 
-type Changes = AsyncIterable<RoutedChange>;
-
-/**
- * Yields every change to a service's instances, and every change to its traffic split that changes
- * which URLs receive traffic.
- */
-async function* watchRoutedChanges(client: Client, service: string, signal: AbortSignal): Changes {
-  const splits = watchSplitChanges(client, service, signal);
-  const initialSplitResult = await splits.next();
-  if (initialSplitResult.done) return;
-  let { split } = initialSplitResult.value;
-  let lastChange: Change | undefined;
-  const changes = watchInstanceChanges(client, service, signal);
-  for await (const change of mergeByRevision<Change | SplitChange>(changes, splits)) {
-    if ('instances' in change) {
-      lastChange = change;
-      yield { ...change, split };
-      continue;
-    }
-    const previousSplit = split;
-    ({ split } = change);
-    if (lastChange === undefined || lastChange.event.more === true) continue;
-    if (
-      !isDeepStrictEqual(
-        getEndpointUrls(lastChange.instances, previousSplit),
-        getEndpointUrls(lastChange.instances, split),
-      )
-    )
-      yield { ...lastChange, ...change };
+/** Omits the changes to a traffic split that do not change which URLs receive traffic. */
+async function* skipUnchangedUrls(updates: Updates): Updates {
+  let previousSplit: Split | undefined;
+  for await (const update of updates) {
+    const { events, instances, split } = update;
+    const isUnchanged =
+      events[0]!.type === 'split' &&
+      isDeepStrictEqual(
+        getEndpointUrls(instances, previousSplit),
+        getEndpointUrls(instances, split),
+      );
+    previousSplit = split;
+    if (!isUnchanged) yield update;
   }
 }
 
-async function* notifyEachChange(service: string, changes: Changes): AsyncGenerator<Notification> {
-  for await (const change of changes) yield toNotification(service, change);
+async function* notifyEachChange(service: string, updates: Updates): AsyncGenerator<Notification> {
+  for await (const update of updates)
+    for (const event of update.events) yield toNotification(service, update, event);
 }
 
 async function* notifyLatestState(
   service: string,
   { debounceMs }: HookOptions,
-  changes: Changes,
+  updates: Updates,
 ): AsyncGenerator<Notification> {
-  const isComplete = ({ event }: RoutedChange): boolean => event.more !== true;
-  for await (const { value, isMerged } of coalesceLatest([changes], debounceMs, isComplete)) {
+  for await (const { value, isMerged } of coalesceLatest([updates], debounceMs)) {
+    const [event, ...otherEvents] = value.events;
     // Report a snapshot as a snapshot even if changes were merged into it, because that is more
     // informative than a generic `changes` event.
-    const isSingleChange = !isMerged || value.event.type === 'snapshot';
-    yield isSingleChange ? toNotification(service, value) : toMergedNotification(service, value);
+    const isSingleChange = (!isMerged && otherEvents.length === 0) || event!.type === 'snapshot';
+    yield toNotification(service, value, isSingleChange ? event! : { type: 'changes' });
   }
 }
 
@@ -219,117 +195,6 @@ class LatestValueSlot<T> {
   }
 }
 
-/** The subset of the client that is needed to watch a service's instances. */
-export type InstanceSource = Pick<Client, 'watchInstances' | 'instances'>;
-
-type InstanceListEvent = InstanceEvent & {
-  readonly type: 'snapshot' | 'join' | 'change' | 'leave';
-};
-
-export interface Change {
-  readonly event: InstanceListEvent;
-  /**
-   * Identifies the cluster history that the event's revision belongs to. It changes when the
-   * cluster is restored from a backup.
-   */
-  readonly clusterEpoch?: string | undefined;
-  /** The instances after the change, in registration order. */
-  readonly instances: readonly Instance[];
-}
-
-/** Sentinel below all revisions. It is -1 because a new cluster is at revision 0. */
-const NO_REVISION = -1;
-const CONFIRM_RETRY_MS = 1_000;
-/**
- * How long to wait before confirming an empty instance list after the cluster was restored or
- * replaced, so that live servers can register again.
- */
-const REREGISTER_WAIT_MS = 3_000;
-
-/**
- * Yields a service's instance list, then every change to it. After missed events, yields the list
- * again as a resync snapshot. Ends when `signal` aborts.
- *
- * Invariant: the list is empty only if the log recorded the departure of its last instance, or a
- * linearizable read confirmed it. A lost connection or a lagging member never empties the list.
- */
-export async function* watchInstanceChanges(
-  client: InstanceSource,
-  service: string,
-  signal: AbortSignal,
-): AsyncGenerator<Change, void, undefined> {
-  let list = new InstanceList();
-  let confirmedRevision = NO_REVISION;
-  let clusterEpoch: string | undefined;
-  for await (const event of client.watchInstances(service, { signal })) {
-    if (!isInstanceListEvent(event)) continue;
-    const isNewEpoch = event.type === 'snapshot' && event.clusterEpoch !== clusterEpoch;
-    // Revisions from different cluster epochs are not comparable, so reset the confirmed revision.
-    if (isNewEpoch) confirmedRevision = NO_REVISION;
-    if (event.revision <= confirmedRevision) continue;
-    const delayMs = isNewEpoch && event.resync ? REREGISTER_WAIT_MS : 0;
-    const confirmedEvent = await confirmIfEmpty(client, { service, event, delayMs }, signal);
-    if (confirmedEvent === undefined) return;
-    // The read that confirmed the empty list may be ahead of the watch. Remember its revision, to
-    // skip the watch events that it already covers.
-    if (confirmedEvent !== event) confirmedRevision = confirmedEvent.revision;
-    if (confirmedEvent.type === 'snapshot') clusterEpoch = confirmedEvent.clusterEpoch;
-    list = applyEvent(list, confirmedEvent);
-    yield { event: confirmedEvent, clusterEpoch, instances: list.instances };
-  }
-}
-
-/**
- * Returns whether an event should be applied to the instance list. Changes that the client inferred
- * after missing events are skipped, because a full snapshot follows them.
- */
-function isInstanceListEvent(event: InstanceEvent): event is InstanceListEvent {
-  if (event.type === 'stale' || event.type === 'live') return false;
-  return event.type === 'snapshot' || !event.resync;
-}
-
-interface UnconfirmedEvent {
-  readonly service: string;
-  readonly event: InstanceListEvent;
-  readonly delayMs: number;
-}
-
-/**
- * Confirms an empty snapshot with a linearizable read, and returns the result of that read. Other
- * events are returned unchanged. Returns undefined if the signal aborts first.
- */
-async function confirmIfEmpty(
-  client: InstanceSource,
-  { service, event, delayMs }: UnconfirmedEvent,
-  signal: AbortSignal,
-): Promise<InstanceListEvent | undefined> {
-  if (event.type !== 'snapshot' || event.instances.length > 0) return event;
-  await sleep(delayMs, undefined, { signal }).catch(() => {});
-  for (let isFirst = true; !signal.aborted; isFirst = false) {
-    try {
-      const { instances, revision, clusterEpoch } = await client.instances(service, { signal });
-      const isUpToDate = clusterEpoch !== event.clusterEpoch || revision >= event.revision;
-      if (isUpToDate) return { ...event, instances, revision, clusterEpoch };
-    } catch (error) {
-      if (signal.aborted) return undefined;
-      if (!isRollcallError(error) || !error.retryable) throw error;
-      if (isFirst)
-        note(
-          `rollcall: ${service}: the instance list appears empty, but the cluster has not confirmed it: ${error.message}`,
-        );
-    }
-    await sleep(CONFIRM_RETRY_MS, undefined, { signal }).catch(() => {});
-  }
-  return undefined;
-}
-
-function applyEvent(list: InstanceList, event: InstanceListEvent): InstanceList {
-  if (event.type === 'snapshot') return new InstanceList(event.instances);
-  if (event.type === 'leave') list.delete(event.instance.id);
-  else list.set(event.instance);
-  return list;
-}
-
 /**
  * The notification that a hook command receives for a change, as JSON and environment variables.
  * Fields may be added, but never renamed or removed. Untrusted values such as addresses and tags
@@ -340,7 +205,7 @@ export interface Notification {
    * The event type. `changes` means that several changes were merged, and `instances` is their
    * result.
    */
-  readonly type: RoutedChange['event']['type'] | 'changes';
+  readonly type: ServiceEvent['type'] | 'changes';
   readonly time: string;
   readonly revision: number;
   readonly service: string;
@@ -353,34 +218,29 @@ export interface Notification {
   readonly resync?: true;
   readonly instance?: InstanceJson;
   readonly reason?: string;
-  /** All instances after the change, in registration order, regardless of their state. */
+  /** All instances at `revision`, in registration order, regardless of their state. */
   readonly instances: readonly InstanceJson[];
   /** The URLs that receive traffic after the change. */
   readonly urls: readonly string[];
 }
 
-export function toNotification(service: string, change: RoutedChange): Notification {
-  const { event, clusterEpoch, instances, split } = change;
-  const { type, revision, resync } = event;
+export function toNotification(
+  service: string,
+  { time, revision, clusterEpoch, instances, split }: Omit<ServiceUpdate, 'events'>,
+  event: ServiceEvent | { readonly type: 'changes' },
+): Notification {
   return {
-    type,
-    time: new Date(event.time).toISOString(),
+    type: event.type,
+    time: new Date(time).toISOString(),
     revision,
     service,
     ...(clusterEpoch ? { clusterEpoch } : {}),
-    ...(resync ? { resync } : {}),
+    ...(event.type === 'snapshot' && event.resync ? { resync: true } : {}),
     ...('instance' in event ? { instance: toInstanceJson(event.instance) } : {}),
     ...(event.type === 'leave' ? { reason: event.reason } : {}),
     instances: instances.map(toInstanceJson),
     urls: getEndpointUrls(instances, split),
   };
-}
-
-/** Builds the notification for several merged changes, which contains only the final state. */
-export function toMergedNotification(service: string, latestChange: RoutedChange): Notification {
-  const { time, revision, clusterEpoch, instances, urls } = toNotification(service, latestChange);
-  const epochField = clusterEpoch === undefined ? {} : { clusterEpoch };
-  return { type: 'changes', time, revision, service, ...epochField, instances, urls };
 }
 
 /** Formats a notification for error messages, for example "join web/blue, rev 118". */

@@ -1,5 +1,6 @@
 /** Public types for service registration, instance lists and service discovery. */
 
+import type { InstanceChange } from '../../catalog/instance-changes.js';
 import type { ServiceSummary as WireServiceSummary } from '../../gen/index.js';
 import type { CallResult } from '../../model/error-classification.js';
 import type { RollcallError } from '../../model/errors.js';
@@ -267,6 +268,12 @@ export interface InstanceSet extends InstanceList {
    * keeps its last known instance list and retries.
    */
   readonly error?: RollcallError | undefined;
+  /**
+   * The changes of one revision that turn the previous list into this one. Absent if the list was
+   * replaced, as after missed events or a restore. Only `subscribe` delivers every set.
+   * @internal
+   */
+  readonly changes?: readonly InstanceChange[];
 }
 
 /** Options for `Client.discover`. */
@@ -283,6 +290,11 @@ export interface DiscoverOptions {
    * @internal
    */
   readonly withProtocolData?: boolean | undefined;
+  /**
+   * If true, an `InstanceSet` has its `changes`.
+   * @internal
+   */
+  readonly withChanges?: boolean | undefined;
 }
 
 /** Options for `Discovery.pick`. */

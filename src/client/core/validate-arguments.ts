@@ -294,6 +294,7 @@ const OPTIONS_BY_CALL = {
     balancing: BALANCING_OPTIONS,
     signal: true,
     withProtocolData: true,
+    withChanges: true,
   } satisfies OptionSchemaFor<api.DiscoverOptions>,
   watchInstances: {
     filter: FILTER_OPTIONS,

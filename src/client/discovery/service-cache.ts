@@ -60,6 +60,7 @@ export class ServiceCache {
   readonly snapshots: ObservableValue<api.InstanceSet>;
   readonly #service: string;
   readonly #needsProtocolData: boolean;
+  readonly #needsChanges: boolean;
   readonly #deps: ServiceCacheDeps;
   readonly #listener: ServiceCacheListener;
   /** The service's nodes as received from the watch. */
@@ -90,6 +91,7 @@ export class ServiceCache {
     const { service, filter, signal } = options;
     this.#service = service;
     this.#needsProtocolData = options.withProtocolData === true;
+    this.#needsChanges = options.withChanges === true;
     this.#deps = deps;
     this.#listener = listener;
     this.#authErrors = new AuthErrorTracker(deps.log, { service });
@@ -294,6 +296,9 @@ export class ServiceCache {
         instanceChanges.length === 0 && this.#settings === this.#publishedSettings;
       if (isUnchanged || source.type === 'saved') return;
       if (source.type === 'restored') source.preRestoreList.applyChanges(instanceChanges);
+      // The changes apply to the published list only if that is the watch's.
+      const isFromWatch = source.type === 'view' || source.type === 'confirmed';
+      if (isFromWatch && this.#needsChanges) return this.#publish(instanceChanges);
     }
     this.#publish();
   }
@@ -333,7 +338,7 @@ export class ServiceCache {
     return true;
   }
 
-  #publish(): void {
+  #publish(changes?: readonly InstanceChange[]): void {
     if (!this.#isFromCluster || this.#cacheState.isClosed) return;
     if (!this.#isEmpty) this.#dispatch({ type: 'non-empty' });
     if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
@@ -344,7 +349,7 @@ export class ServiceCache {
     const hasSameSettings = this.#settings === this.#publishedSettings;
     this.#publishedSettings = this.#settings;
     if (!isUnchanged || !hasSameSettings || publishedState !== snapshot.state)
-      this.snapshots.set(snapshot);
+      this.snapshots.set(changes === undefined ? snapshot : { ...snapshot, changes });
     this.#diskCacheHandle?.markDirty();
     if (this.#needsEmptyCheck) this.#emptyCheck.start();
   }

@@ -8,7 +8,6 @@ import { expect, it } from 'vitest';
 import { translateEvents } from '../../../src/catalog/instance-changes.js';
 import { ServiceView } from '../../../src/catalog/service-view.js';
 import { SharedFilter } from '../../../src/catalog/shared-watch-filter.js';
-import { watchInstanceChanges } from '../../../src/cli/watch/hooks.js';
 import { toInstanceEvents } from '../../../src/client/discovery/catalog-operations.js';
 import type { InstanceEvent } from '../../../src/client/index.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
@@ -18,7 +17,11 @@ import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { parentPath } from '../../../src/model/path.js';
-import { fromInstanceMessage } from '../../../src/rpc/proto-conversions.js';
+import { fromInstanceMessage, toEventsMessage } from '../../../src/rpc/proto-conversions.js';
+import { codec } from '../../../src/rpc/service-definitions.js';
+import { startWatchService } from '../../support/cli/watch-setup.js';
+import { snapshot } from '../../support/client/service-cache-setup.js';
+import { settle } from '../../support/client/test-time.js';
 import { FeedReader } from '../../support/feed-reader.js';
 import { spec } from '../../support/instance.js';
 import { propertyRuns } from '../../support/property-runs.js';
@@ -193,8 +196,10 @@ it.each(FILTERS)(
         const [fastSubscriber, slow] = await Promise.all(
           [0, 1].map(() => new Subscriber(filter).load([], revision).open()),
         );
+        const batches: EventBatch[] = [];
         for (const { step, pace } of steps) {
           const batch = service.applyStep(step);
+          batches.push(batch);
           sdk.deliver(batch);
           const filteredBatch = sharedFilter.filterEvents(batch);
           if (filteredBatch !== undefined) prefilteredWatcher.deliver(filteredBatch);
@@ -207,7 +212,9 @@ it.each(FILTERS)(
         expect(fastSubscriber!.eventLog).toEqual(sdk.eventLog);
         expect(prefilteredWatcher.eventLog).toEqual(sdk.eventLog);
         expect([...slow!.instancesById.values()].sort()).toEqual(end);
-        expect(await collectExecEvents(sdk.events)).toEqual({ eventLog: sdk.eventLog, end });
+        // `watch --exec` has no filter.
+        if (filter !== undefined) return;
+        expect(await collectExecEvents(revision, batches)).toEqual({ eventLog: sdk.eventLog, end });
       }),
       { numRuns: propertyRuns(300) },
     );
@@ -215,20 +222,18 @@ it.each(FILTERS)(
 );
 
 /** Collects the events for which `rollcall watch --exec` would run its command. */
-async function collectExecEvents(events: readonly InstanceEvent[]) {
-  const first = { instances: [], revision: events[0]!.revision };
-  const client = {
-    async *watchInstances() {
-      yield* events;
-    },
-    instances: async () => first,
-  };
-  const received = { eventLog: [] as string[], end: [] as string[] };
-  for await (const change of watchInstanceChanges(client, SERVICE, new AbortController().signal)) {
-    received.eventLog.push(...formatInstanceEvent(change.event));
-    received.end = change.instances.map(formatInstance).sort();
-  }
-  return received;
+async function collectExecEvents(revision: number, batches: readonly EventBatch[]) {
+  const { watch, reads, stream, updates, stop } = startWatchService(SERVICE);
+  watch.receive(snapshot(revision, []));
+  reads[0]!.resolve({ instances: [], revision, clusterEpoch: stream.clusterEpoch });
+  await settle();
+  const { encode, decode } = codec('WatchResponse');
+  for (const batch of batches) watch.receive(decode(encode({ events: toEventsMessage(batch) })));
+  await settle();
+  stop();
+  const events = updates.flatMap((update) => update.events as readonly InstanceEvent[]);
+  const end = updates.at(-1)!.instances.map(formatInstance).sort();
+  return { eventLog: events.flatMap(formatInstanceEvent), end };
 }
 
 it('a subscriber that resumes from a revision receives exactly the events after that revision', async () => {

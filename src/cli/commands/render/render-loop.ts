@@ -11,17 +11,11 @@ import { exponentialDelayMs } from '../../../lib/backoff.js';
 import { ignoreNotFound, writeFileAtomic } from '../../../lib/fs/atomic-write.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
-import type { Split } from '../../../model/split.js';
 import { describeCause, Failure } from '../../errors.js';
 import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
-import {
-  coalesceLatest,
-  describeFailedHook,
-  runHook,
-  watchInstanceChanges,
-} from '../../watch/hooks.js';
-import { watchSplitChanges } from '../../watch/traffic-splits.js';
+import { coalesceLatest, describeFailedHook, runHook } from '../../watch/hooks.js';
+import { type ServiceUpdate, watchService } from '../../watch/service-updates.js';
 import { hasValidAddress, type Template, toTemplateServers } from './template.js';
 
 export interface Rendering {
@@ -42,11 +36,7 @@ export interface RenderPlan {
 }
 
 /** The latest instances and traffic splits of the services that the templates reference. */
-interface ServiceData {
-  readonly instances: Map<string, readonly Instance[]>;
-  /** The traffic split of each service, or undefined if it has none. */
-  readonly splits: Map<string, Split | undefined>;
-}
+type ServiceData = Map<string, ServiceUpdate>;
 
 /** Delay before the first retry. It doubles after each further failure. */
 const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
@@ -60,12 +50,11 @@ export async function runRenderLoop(
   signal: AbortSignal,
 ): Promise<void> {
   const services = new Set(plan.renderings.flatMap(({ template }) => template.services));
-  const serviceData: ServiceData = { instances: new Map(), splits: new Map() };
-  const sources = [...services].flatMap((service) => [
-    watchInstances(client, service, serviceData, signal),
-    watchSplit(client, service, serviceData, signal),
-  ]);
-  const isComplete = () => Object.values(serviceData).every(({ size }) => size === services.size);
+  const serviceData: ServiceData = new Map();
+  const sources = [...services].map((service) =>
+    trackService(client, service, serviceData, signal),
+  );
+  const isComplete = () => serviceData.size === services.size;
   const updates = coalesceLatest(sources, plan.debounceMs, isComplete);
   const renderer = new Renderer(plan);
   let pendingUpdate: ReturnType<typeof updates.next> | undefined;
@@ -87,38 +76,25 @@ export async function runRenderLoop(
   }
 }
 
-/** Updates and yields `serviceData` whenever the service's traffic split changes. */
-async function* watchSplit(
-  client: Client,
-  service: string,
-  serviceData: ServiceData,
-  signal: AbortSignal,
-) {
-  for await (const { split } of watchSplitChanges(client, service, signal)) {
-    serviceData.splits.set(service, split);
-    yield serviceData;
-  }
-}
-
-/** Updates and yields `serviceData` whenever the service's instances change. */
-async function* watchInstances(
+/** Updates and yields `serviceData` whenever the service's instances or traffic split change. */
+async function* trackService(
   client: Client,
   service: string,
   serviceData: ServiceData,
   signal: AbortSignal,
 ) {
   let reportedWarnings: ReadonlySet<string> = new Set();
-  for await (const { event, instances } of watchInstanceChanges(client, service, signal)) {
-    if (event.more === true) continue;
+  for await (const update of watchService(client, service, signal)) {
+    const { instances } = update;
     const warnings = collectWarnings(service, instances);
     for (const warning of warnings)
       if (!reportedWarnings.has(warning)) note(printable(`rollcall: ${warning}`));
     reportedWarnings = new Set(warnings);
     // Suggest similar service names only if the initial instance list is empty. If the service has
     // had instances, its name is not a typo.
-    if (instances.length === 0 && event.type === 'snapshot')
+    if (instances.length === 0 && !serviceData.has(service))
       await warnIfUnknownService(client, service);
-    serviceData.instances.set(service, instances);
+    serviceData.set(service, update);
     yield serviceData;
   }
 }
@@ -147,10 +123,10 @@ class Renderer {
    * Writes all files and runs the command if needed. Returns the message of a retryable failure.
    * Rejects if a file cannot be written on the first render.
    */
-  async render({ instances, splits }: ServiceData): Promise<string | undefined> {
-    const serversByService = [...instances].map(([name, serviceInstances]) => {
-      return [name, toTemplateServers(serviceInstances, splits.get(name))] as const;
-    });
+  async render(serviceData: ServiceData): Promise<string | undefined> {
+    const serversByService = [...serviceData].map(
+      ([name, { instances, split }]) => [name, toTemplateServers(instances, split)] as const,
+    );
     const servers = new Map(serversByService);
     try {
       for (const rendering of this.#plan.renderings)

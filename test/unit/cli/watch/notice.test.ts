@@ -7,29 +7,19 @@ import {
   describeNotification,
   getEndpointUrls,
   toEnvVariables,
-  toMergedNotification,
   toNotification,
 } from '../../../../src/cli/watch/hooks.js';
 import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
-import { asRevision } from '../../../../src/model/id-types.js';
 import { instance } from '../../../support/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });
 const GREEN = instance({ id: 'green', url: 'http://10.0.0.2:80', state: 'DRAINING' });
-const LEAVE = {
-  event: {
-    type: 'leave',
-    time: 0,
-    revision: asRevision(9),
-    instance: GREEN,
-    reason: 'expired',
-    resync: false,
-  },
-  instances: [BLUE],
-} as const;
+const UPDATE = { time: 0, revision: 9, instances: [BLUE], split: undefined };
+const LEAVE = { type: 'leave', revision: 9, instance: GREEN, reason: 'expired' } as const;
+const MERGED = { type: 'changes' } as const;
 
 it('a hook notification contains the change and the resulting instance list', () => {
-  expect(toNotification('web', LEAVE)).toMatchObject({
+  expect(toNotification('web', UPDATE, LEAVE)).toMatchObject({
     type: 'leave',
     time: '1970-01-01T00:00:00.000Z',
     revision: 9,
@@ -41,7 +31,7 @@ it('a hook notification contains the change and the resulting instance list', ()
 });
 
 it('a hook gets the change in environment variables, which are empty where they do not apply', () => {
-  expect(toEnvVariables(toNotification('web', LEAVE))).toMatchObject({
+  expect(toEnvVariables(toNotification('web', UPDATE, LEAVE))).toMatchObject({
     ROLLCALL_EVENT: 'leave',
     ROLLCALL_SERVICE: 'web',
     ROLLCALL_ID: 'green',
@@ -49,7 +39,7 @@ it('a hook gets the change in environment variables, which are empty where they 
     ROLLCALL_REVISION: '9',
     ROLLCALL_URLS: 'http://10.0.0.1:80',
   });
-  const mergedVariables = toEnvVariables(toMergedNotification('web', LEAVE));
+  const mergedVariables = toEnvVariables(toNotification('web', UPDATE, MERGED));
   expect(mergedVariables).toMatchObject({
     ROLLCALL_EVENT: 'changes',
     ROLLCALL_ID: '',
@@ -58,14 +48,14 @@ it('a hook gets the change in environment variables, which are empty where they 
 });
 
 it('ROLLCALL_INSTANCES contains the instance list as valid JSON', () => {
-  const notice = toNotification('web', LEAVE);
+  const notice = toNotification('web', UPDATE, LEAVE);
   const { ROLLCALL_INSTANCES } = toEnvVariables(notice);
   expect(JSON.parse(ROLLCALL_INSTANCES!)).toEqual(notice.instances);
 });
 
 it('omits ROLLCALL_INSTANCES when it is too large for an environment variable', () => {
   const instances = Array.from({ length: 1_000 }, (_, i) => instance({ id: `i-${i}` }));
-  const notice = toNotification('web', { ...LEAVE, instances });
+  const notice = toNotification('web', { ...UPDATE, instances }, LEAVE);
   expect(JSON.stringify(notice.instances).length).toBeGreaterThan(HOOK_VARIABLE_BYTES_MAX);
   expect(toEnvVariables(notice).ROLLCALL_INSTANCES).toBeUndefined();
 });
@@ -91,11 +81,15 @@ it('the URLs passed to a watch hook omit instances with weight 0 and versions th
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
   const urls = (weight: number) =>
-    toNotification('web', {
-      ...LEAVE,
-      instances: [BLUE, zeroWeightInstance, canary],
-      split: { ...split, weight },
-    }).urls;
+    toNotification(
+      'web',
+      {
+        ...UPDATE,
+        instances: [BLUE, zeroWeightInstance, canary],
+        split: { ...split, weight },
+      },
+      LEAVE,
+    ).urls;
   expect([0, 5, 50, 100].map(urls)).toEqual([
     [BLUE.url],
     [BLUE.url],
@@ -105,10 +99,10 @@ it('the URLs passed to a watch hook omit instances with weight 0 and versions th
 });
 
 it('a hook notification is summarized by its type, subject and revision', () => {
-  expect(describeNotification(toNotification('web', LEAVE))).toMatchInlineSnapshot(
+  expect(describeNotification(toNotification('web', UPDATE, LEAVE))).toMatchInlineSnapshot(
     `"leave web/green, rev 9"`,
   );
-  expect(describeNotification(toMergedNotification('web', LEAVE))).toMatchInlineSnapshot(
+  expect(describeNotification(toNotification('web', UPDATE, MERGED))).toMatchInlineSnapshot(
     `"changes web, rev 9"`,
   );
 });
