@@ -28,3 +28,8 @@ export const DESCRIPTORS_RESERVED = 512;
  */
 export const QUEUED_UPDATES_MAX = 1024;
 export const QUEUED_INSTANCES_MAX = 4_000_000;
+/**
+ * Maximum number of DNS lookups that `render` has in progress. A lookup cannot be cancelled, so they
+ * would accumulate while DNS hangs. It is more host names than a proxy's file has.
+ */
+export const PENDING_LOOKUPS_MAX = 10_000;

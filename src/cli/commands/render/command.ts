@@ -13,9 +13,10 @@ import type { Rendering } from './render-loop.js';
 const TEMPLATE_HELP = `
 Templates use Mustache syntax. The section between {{#service web}} and {{/service web}} is rendered once for
 each server of web that receives traffic; the section between {{^service web}} and {{/service web}} if none does.
-A drained, starting or DOWN server is never included. Each server has id, sequence, address, ip (empty for a host
-name), port, hostPort, url, protocol, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
-served as a last resort), tags.NAME and ports.NAME, as in {{address}}.
+A drained, starting or DOWN server is never included. Each server has id, sequence, address, ip, port,
+hostPort, ipPort, url, protocol, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
+served as a last resort), tags.NAME and ports.NAME, as in {{address}}. In ip and ipPort, a host name is resolved:
+a template that uses either omits a server whose name does not resolve, with a warning.
 Characters that could start a new line or directive are replaced with _; {{{tags.NAME}}} leaves them unescaped.
 
 Example templates are in cluster/render of this package: nginx, haproxy, envoy and hosts. Copy one, and replace web.

@@ -4,9 +4,11 @@
  * running it. Failures are reported and retried until they succeed.
  */
 
+import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
-import { route } from '../../../catalog/routing.js';
-import type { Client, Instance } from '../../../client/index.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isRoutable } from '../../../catalog/routing.js';
+import type { Client } from '../../../client/index.js';
 import { exponentialDelayMs } from '../../../lib/backoff.js';
 import { ignoreNotFound, writeFileAtomic } from '../../../lib/fs/atomic-write.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
@@ -16,7 +18,8 @@ import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
 import { coalesceLatest, describeFailedHook, runHook } from '../../watch/hooks.js';
 import { type ServiceUpdate, watchService } from '../../watch/service-updates.js';
-import { hasValidAddress, type Template, toTemplateServers } from './template.js';
+import { HostResolver, LOOKUP_TTL_MS, type Resolutions } from './host-resolver.js';
+import { isHostName, type Template, toTemplateServers, validateServer } from './template.js';
 
 export interface Rendering {
   readonly template: Template;
@@ -55,10 +58,14 @@ export async function runRenderLoop(
     trackService(client, service, serviceData, signal),
   );
   const isComplete = () => serviceData.size === services.size;
-  const updates = coalesceLatest(sources, plan.debounceMs, isComplete);
-  const renderer = new Renderer(plan);
+  const resolver = new HostResolver(systemTime, (name) => lookup(name, { all: true }));
+  let failures = 0;
+  // Render periodically, so that host names are resolved again. After a failure, the retries do.
+  const refreshes = tick(serviceData, () => resolver.hasNames && failures === 0, signal);
+  const updates = coalesceLatest([...sources, refreshes], plan.debounceMs, isComplete);
+  const renderer = new Renderer(client, plan, resolver);
   let pendingUpdate: ReturnType<typeof updates.next> | undefined;
-  for (let failures = 0; !signal.aborted; ) {
+  while (!signal.aborted) {
     // Keep one `next()` call pending: the iterator delivers updates only on demand.
     pendingUpdate ??= updates.next();
     const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
@@ -83,61 +90,95 @@ async function* trackService(
   serviceData: ServiceData,
   signal: AbortSignal,
 ) {
-  let reportedWarnings: ReadonlySet<string> = new Set();
-  for await (const update of watchService(client, service, signal)) {
-    const { instances } = update;
-    const warnings = collectWarnings(service, instances);
-    for (const warning of warnings)
-      if (!reportedWarnings.has(warning)) note(printable(`rollcall: ${warning}`));
-    reportedWarnings = new Set(warnings);
-    // Suggest similar service names only if the initial instance list is empty. If the service has
-    // had instances, its name is not a typo.
-    if (instances.length === 0 && !serviceData.has(service))
-      await warnIfUnknownService(client, service);
-    serviceData.set(service, update);
-    yield serviceData;
-  }
+  for await (const update of watchService(client, service, signal))
+    yield serviceData.set(service, update);
 }
 
-function collectWarnings(service: string, instances: readonly Instance[]): string[] {
-  if (instances.length === 0)
-    return [`${service} has no registered instances: files are written without it`];
-  const warnings = instances
-    .filter((instance) => !hasValidAddress(instance))
-    .map(({ id, address }) => `${service}/${id} is skipped: "${address}" is not a valid host name`);
-  if (route(instances.filter(hasValidAddress)).endpoints.length > 0) return warnings;
-  return [...warnings, `no instance of ${service} is UP: files are written without it`];
+/** Yields `value` every LOOKUP_TTL_MS if it is needed. It does not keep the process alive. */
+async function* tick<T>(value: T, isNeeded: () => boolean, signal: AbortSignal) {
+  while (await sleep(LOOKUP_TTL_MS, true, { signal, ref: false }).catch(() => false))
+    if (isNeeded()) yield value;
+}
+
+/** Returns the host names of the instances that a template may need an IP address for. */
+function listHostNames({ renderings }: RenderPlan, serviceData: ServiceData): string[] {
+  return renderings
+    .flatMap(({ template }) => (template.needsIp ? template.services : []))
+    .flatMap((service) => serviceData.get(service)!.instances)
+    .filter((instance) => isRoutable(instance) && isHostName(instance.address))
+    .map(({ address }) => address);
+}
+
+/** Renders a template, and adds a warning for each instance or service that it leaves out. */
+function renderText(
+  template: Template,
+  serviceData: ServiceData,
+  { resolutions, warnings }: { readonly resolutions: Resolutions; readonly warnings: Set<string> },
+): string {
+  const usedResolutions = template.needsIp ? resolutions : undefined;
+  const serversByService = template.services.map((service) => {
+    const { instances, split } = serviceData.get(service)!;
+    for (const instance of instances) {
+      const reason = validateServer(instance, usedResolutions);
+      if (reason !== undefined) warnings.add(`${service}/${instance.id} is skipped: ${reason}`);
+    }
+    const servers = toTemplateServers(instances, split, usedResolutions);
+    if (instances.length === 0)
+      warnings.add(`${service} has no registered instances: files are written without it`);
+    else if (servers.length === 0)
+      warnings.add(`no instance of ${service} is UP: files are written without it`);
+    return [service, servers] as const;
+  });
+  return template.render(new Map(serversByService));
 }
 
 class Renderer {
+  readonly #client: Client;
   readonly #plan: RenderPlan;
+  readonly #resolver: HostResolver;
   readonly #lastPrinted = new Map<Rendering, string>();
+  #reportedWarnings: ReadonlySet<string> = new Set();
   #isFirst = true;
   #isCommandDue = true;
 
-  constructor(plan: RenderPlan) {
+  constructor(client: Client, plan: RenderPlan, resolver: HostResolver) {
+    this.#client = client;
     this.#plan = plan;
+    this.#resolver = resolver;
   }
 
   /**
    * Writes all files and runs the command if needed. Returns the message of a retryable failure.
    * Rejects if a file cannot be written on the first render.
    */
-  async render(serviceData: ServiceData): Promise<string | undefined> {
-    const serversByService = [...serviceData].map(
-      ([name, { instances, split }]) => [name, toTemplateServers(instances, split)] as const,
-    );
-    const servers = new Map(serversByService);
+  async render(latestData: ServiceData): Promise<string | undefined> {
+    // Copy the data, because an instance that arrives during the lookups would not be resolved.
+    const serviceData = new Map(latestData);
+    const resolutions = await this.#resolver.resolve(listHostNames(this.#plan, serviceData));
+    const context = { resolutions, warnings: new Set<string>() };
+    const { renderings } = this.#plan;
+    const texts = renderings.map(({ template }) => renderText(template, serviceData, context));
+    await this.#report(context.warnings, serviceData);
     try {
-      for (const rendering of this.#plan.renderings)
-        if (await this.#write(rendering, rendering.template.render(servers)))
-          this.#isCommandDue = true;
+      for (const [i, rendering] of renderings.entries())
+        if (await this.#write(rendering, texts[i]!)) this.#isCommandDue = true;
     } catch (error) {
       if (this.#isFirst) throw error;
       return describeCause(error) ?? String(error);
     }
     this.#isFirst = false;
     return this.#runCommand();
+  }
+
+  /** Prints the warnings that the previous render did not have. */
+  async #report(warnings: ReadonlySet<string>, serviceData: ServiceData): Promise<void> {
+    for (const warning of warnings)
+      if (!this.#reportedWarnings.has(warning)) note(printable(`rollcall: ${warning}`));
+    this.#reportedWarnings = warnings;
+    // Suggest similar service names only if the initial instance list is empty. If the service has
+    // had instances, its name is not a typo.
+    for (const [service, { instances }] of this.#isFirst ? serviceData : [])
+      if (instances.length === 0) await warnIfUnknownService(this.#client, service);
   }
 
   /** Writes the output if it has changed, and returns whether it did. */

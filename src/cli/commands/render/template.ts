@@ -7,17 +7,21 @@
 import type { TemplateSpans } from 'mustache';
 import Mustache from 'mustache';
 import { effectiveEndpoints } from '../../../catalog/routing.js';
+import { validateInstanceUrl } from '../../../codec/instance-address.js';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { formatHostPort, parseIp } from '../../../lib/net/address.js';
 import type { Instance } from '../../../model/instance.js';
 import { validateName } from '../../../model/path.js';
 import type { Split } from '../../../model/split.js';
+import type { Resolutions } from './host-resolver.js';
 
 type ServersByService = ReadonlyMap<string, readonly TemplateServer[]>;
 
 export interface Template {
   /** The distinct services that the template references. */
   readonly services: readonly string[];
+  /** Whether the template uses `ip` or `ipPort`, and so needs host names to be resolved. */
+  readonly needsIp: boolean;
   render(servers: ServersByService): string;
 }
 
@@ -34,10 +38,11 @@ const UNSAFE_CHARACTERS = /[^\p{L}\p{N}_.:@%+,=~?/[\]-]/gu;
 /** Parses and validates a template. Throws an error with the line number if it is invalid. */
 export function parseTemplate(text: string): Template {
   const services = new Set<string>();
+  const fields = new Set<string>();
   // Typed as unknown because the package's typings wrongly declare the tokens of `renderTokens` as
   // strings.
   const tokens: unknown = Mustache.parse(text).map((token) =>
-    validateToken(token, { text, services }),
+    validateToken(token, { text, services, fields }),
   );
   if (services.size === 0)
     throw new Error(
@@ -47,6 +52,7 @@ export function parseTemplate(text: string): Template {
   const options = { escape: (value: unknown) => String(value).replace(UNSAFE_CHARACTERS, '_') };
   return {
     services: [...services],
+    needsIp: fields.has('ip') || fields.has('ipPort'),
     render: (servers) => {
       const view = Object.fromEntries([...servers].map(([name, list]) => [toViewKey(name), list]));
       return writer.renderTokens(
@@ -69,6 +75,7 @@ const toViewKey = (service: string): string => `service ${service.replaceAll('.'
 interface ParseContext {
   readonly text: string;
   readonly services: Set<string>;
+  readonly fields: Set<string>;
   /** Whether the token is inside a service section, where server fields are valid. */
   readonly isInServiceSection?: boolean;
 }
@@ -84,7 +91,8 @@ function validateToken(token: Token, context: ParseContext): Token {
     const line = context.text.slice(0, start).split('\n').length;
     throw new Error(`line ${line}: ${validationError}`);
   }
-  if (service !== undefined) context.services.add(service);
+  if (service === undefined) context.fields.add(name);
+  else context.services.add(service);
   if (!isSection) return token;
   const isInServiceSection =
     context.isInServiceSection === true || (service !== undefined && type === '#');
@@ -115,14 +123,13 @@ interface TemplateServer {
    */
   readonly sequence: number;
   readonly address: string;
-  /**
-   * The address if it is an IP address, otherwise empty. For programs that do not accept host
-   * names.
-   */
+  /** The address, with a host name resolved. */
   readonly ip: string;
   readonly port: number;
   /** HOST:PORT, with brackets around an IPv6 address. */
   readonly hostPort: string;
+  /** Like `hostPort`, with a host name resolved. */
+  readonly ipPort: string;
   readonly url: string;
   readonly protocol: string;
   readonly basePath: string;
@@ -144,6 +151,7 @@ const FIELDS: readonly string[] = [
   'ip',
   'port',
   'hostPort',
+  'ipPort',
   'url',
   'protocol',
   'basePath',
@@ -158,21 +166,43 @@ const WEIGHT_MAX = 256;
 
 const HOST_NAME = /^[\w-]+(\.[\w-]+)*\.?$/;
 
-/**
- * Returns whether the address is a host name or an IP address. A proxy rejects its whole
- * configuration file if one address is invalid.
- */
-export function hasValidAddress({ address }: Pick<Instance, 'address'>): boolean {
-  return HOST_NAME.test(address) || parseIp(address) !== undefined;
+/** Returns whether the address is a valid host name, as opposed to an IP address. */
+export function isHostName(address: string): boolean {
+  return HOST_NAME.test(address) && parseIp(address) === undefined;
 }
 
-/** Returns the endpoints of a service in join order. Empty if no instance may receive traffic. */
-export function toTemplateServers(instances: readonly Instance[], split?: Split): TemplateServer[] {
-  const endpoints = mergeByAddress(effectiveEndpoints(instances.filter(hasValidAddress), split));
+/**
+ * Returns why an instance cannot be rendered, or undefined if it can. A proxy rejects its whole
+ * configuration file if one server is invalid.
+ */
+export function validateServer(instance: Instance, resolutions?: Resolutions): string | undefined {
+  const { address, port } = instance;
+  if (!HOST_NAME.test(address) && parseIp(address) === undefined)
+    return `"${address}" is not a valid host name`;
+  if (port === 0) return 'it has no port';
+  const resolution = resolutions?.get(address);
+  if (resolution !== undefined && resolution.ip === undefined)
+    return `cannot resolve "${address}" (${resolution.error})`;
+  return validateInstanceUrl(instance);
+}
+
+/**
+ * Returns the endpoints of a service in join order. Empty if no instance may receive traffic.
+ * Invalid instances are omitted before routing, so that the others receive their traffic. A host
+ * name that is not in `resolutions` stays as it is.
+ */
+export function toTemplateServers(
+  instances: readonly Instance[],
+  split?: Split,
+  resolutions?: Resolutions,
+): TemplateServer[] {
+  const getIp = ({ address }: Instance) => resolutions?.get(address)?.ip ?? address;
+  const valid = instances.filter((instance) => validateServer(instance, resolutions) === undefined);
+  const endpoints = mergeByAddress(effectiveEndpoints(valid, split), getIp);
   const maxWeight = endpoints.reduce((largest, { weight }) => Math.max(largest, weight), 0);
   const scale = maxWeight > WEIGHT_MAX ? WEIGHT_MAX / maxWeight : 1;
-  return endpoints.map((endpoint) =>
-    toTemplateServer(endpoint, Math.max(1, Math.round(endpoint.weight * scale))),
+  return withUniqueSequences(endpoints).map((endpoint) =>
+    toTemplateServer(endpoint, getIp(endpoint), Math.max(1, Math.round(endpoint.weight * scale))),
   );
 }
 
@@ -180,10 +210,13 @@ export function toTemplateServers(instances: readonly Instance[], split?: Split)
  * Merges instances with the same address and port, such as workers that share a port, into one
  * server with their total weight.
  */
-function mergeByAddress(instances: readonly Instance[]): Instance[] {
+function mergeByAddress(
+  instances: readonly Instance[],
+  getIp: (instance: Instance) => string,
+): Instance[] {
   const byAddress = new Map<string, Instance>();
   for (const instance of instances) {
-    const hostPort = formatHostPort(instance.address, instance.port);
+    const hostPort = formatHostPort(getIp(instance), instance.port);
     const existingServer = byAddress.get(hostPort);
     const representative =
       existingServer === undefined || (existingServer.suspect && !instance.suspect)
@@ -197,25 +230,39 @@ function mergeByAddress(instances: readonly Instance[]): Instance[] {
   return [...byAddress.values()];
 }
 
-function toTemplateServer(instance: Instance, weight: number): TemplateServer {
+/**
+ * Replaces repeated sequence numbers, because HAProxy rejects two servers of the same name. A
+ * restored cluster assigns numbers that instances from before the restore still have.
+ */
+function withUniqueSequences(instances: readonly Instance[]): Instance[] {
+  let highest = instances.reduce((largest, { sequence }) => Math.max(largest, sequence), 0);
+  const used = new Set<number>();
+  return instances.map((instance) => {
+    if (used.has(instance.sequence)) return { ...instance, sequence: ++highest };
+    used.add(instance.sequence);
+    return instance;
+  });
+}
+
+function toTemplateServer(instance: Instance, ip: string, weight: number): TemplateServer {
   const { id, sequence, address, port, url, protocol, basePath, zone, state } = instance;
-  const ip = parseIp(address) === undefined ? '' : address;
-  const suspect = instance.suspect === true;
-  const addressFields = { address, ip, port, hostPort: formatHostPort(address, port), url };
-  const tags = withoutPrototype(instance.tags);
-  const ports = withoutPrototype(instance.ports);
   return {
     id,
     sequence,
-    ...addressFields,
+    address,
+    ip,
+    port,
+    hostPort: formatHostPort(address, port),
+    ipPort: formatHostPort(ip, port),
+    url,
     protocol,
     basePath,
     weight,
     zone,
     state,
-    suspect,
-    tags,
-    ports,
+    suspect: instance.suspect === true,
+    tags: withoutPrototype(instance.tags),
+    ports: withoutPrototype(instance.ports),
   };
 }
 

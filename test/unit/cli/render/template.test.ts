@@ -10,15 +10,22 @@ import { decodeInstance } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance, instanceNode } from '../../../support/instance.js';
 
+const RESOLUTIONS = new Map([
+  ['web.example.com', { ip: '10.0.0.1' }],
+  ['gone.example.com', { error: 'ENOTFOUND' }],
+]);
+
 function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {
   const servers = Object.entries(lists).map(
-    ([name, list]) => [name, toTemplateServers(list)] as const,
+    ([name, list]) => [name, toTemplateServers(list, undefined, RESOLUTIONS)] as const,
   );
   return parseTemplate(text).render(new Map(servers));
 }
 
 const instanceOnPort = (port: number, overrides: Partial<Instance> = {}): Instance =>
   instance({ id: `i${port}`, address: '10.0.0.1', port, ...overrides });
+const RESOLVABLE = instanceOnPort(2, { id: 'named', address: 'web.example.com' });
+const UNRESOLVABLE = instanceOnPort(3, { address: 'gone.example.com' });
 
 describe('template rendering', () => {
   it('a service section repeats for each server, and an inverted section renders when there is none', () => {
@@ -153,9 +160,29 @@ test('the bundled Envoy template renders a valid ClusterLoadAssignment (EDS) res
   expect(renderEnvoyConfig([instanceOnPort(1), instanceOnPort(2)])).toEqual({
     resources: [assignment([lbEndpoint(1), lbEndpoint(2)])],
   });
-  const hostNameInstance = instanceOnPort(2, { address: 'web.example.com' });
-  expect(renderEnvoyConfig([instanceOnPort(1), hostNameInstance])).toEqual({
-    resources: [assignment([lbEndpoint(1)])],
+  expect(renderEnvoyConfig([instanceOnPort(1), RESOLVABLE, UNRESOLVABLE])).toEqual({
+    resources: [assignment([lbEndpoint(1), lbEndpoint(2)])],
   });
-  expect(renderEnvoyConfig([])).toEqual({ resources: [assignment([])] });
+  for (const web of [[], [UNRESOLVABLE]])
+    expect(renderEnvoyConfig(web)).toEqual({ resources: [assignment([])] });
+});
+
+test('the bundled hosts template begins each line with an IP address', () => {
+  const file = new URL('../../../../cluster/render/hosts.mustache', import.meta.url);
+  const text = render(readFileSync(file, 'utf8'), { web: [RESOLVABLE, UNRESOLVABLE] });
+  expect(text.match(/^\S+ web$/gm)).toEqual(['10.0.0.1 web']);
+});
+
+test('an unresolvable instance is omitted before routing, and a resolved one is merged with its address', () => {
+  const text = '{{#service web}}{{ipPort}}*{{weight}} {{/service web}}';
+  expect(render(text, { web: [UNRESOLVABLE, instanceOnPort(1, { weight: 0 })] })).toBe(
+    '10.0.0.1:1*1 ',
+  );
+  expect(render(text, { web: [RESOLVABLE, instanceOnPort(2)] })).toBe('10.0.0.1:2*200 ');
+});
+
+test('only a template that uses an IP address needs host names to be resolved', () => {
+  const needsIp = (body: string) => parseTemplate(`{{#service ip}}${body}{{/service ip}}`).needsIp;
+  const bodies = ['{{ip}}', '{{{ipPort}}}', '{{#ip}}x{{/ip}}', 'ip {{hostPort}}'];
+  expect(bodies.map(needsIp)).toEqual([true, true, true, false]);
 });
