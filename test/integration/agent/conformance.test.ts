@@ -13,7 +13,6 @@ import { describeMatrix } from '../../support/conformance/matrix.js';
 import {
   AGENT_API_READERS,
   type Endpoint,
-  isNoInstance,
   type Reader,
 } from '../../support/conformance/readers.js';
 import { SITUATIONS } from '../../support/conformance/situations.js';
@@ -32,12 +31,13 @@ async function callThroughProxy(service: string): Promise<string | undefined> {
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   const body = await text(response);
   if (response.statusCode === 200) return body;
-  if (isNoInstance(body)) return undefined;
+  if (body.includes('NO_INSTANCE')) return undefined;
   throw new Error(`the proxy responded with status ${response.statusCode}: ${body}`);
 }
 
 const proxy: Reader = {
   name: 'proxy',
+  acceptsOutdated: true,
   weights: 'sampled',
   suspects: 'unmarked',
   isStream: true,

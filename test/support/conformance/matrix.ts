@@ -409,7 +409,7 @@ function describeCluster(kind: string, setUpCluster: ClusterSetup): void {
           const ids = new Set(endpoints.map(({ address }) => idFromAddress(address)));
           expect([...ids].sort()).toEqual(Object.keys(situation.shares));
         });
-      else if (reader.isStream)
+      if (kind !== 'outdated' && reader.isStream)
         test(`${reader.name}, opened before the change, converges on the expected traffic shares`, () =>
           expectRouting(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }

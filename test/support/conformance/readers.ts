@@ -70,14 +70,13 @@ export interface Reader {
    * their lists.
    */
   readonly needsLeader?: true;
-  /** Set if the request asks for the member's local state, however old it is. */
+  /**
+   * Set if the client asks for the member's local state, however old it is, or uses a list that is
+   * marked as stale.
+   */
   readonly acceptsOutdated?: true;
   open(listeners: Listeners, service: string): View | Promise<View>;
 }
-
-/** Returns whether an error says that no instance is usable, rather than that none is known yet. */
-export const isNoInstance = (message: string): boolean =>
-  message.includes('NO_INSTANCE') && !message.includes('the list is stale');
 
 /**
  * Fetches a JSON body. Returns undefined for status 404, or if the service has no instance to pick.
@@ -451,6 +450,7 @@ const SDK_SAMPLE_FACTOR = 20;
 
 const sdk: Reader = {
   name: 'SDK pick',
+  acceptsOutdated: true,
   weights: 'sampled',
   suspects: 'marked',
   isStream: true,
@@ -465,7 +465,7 @@ const sdk: Reader = {
             return { address, port, suspect };
           });
         } catch (error) {
-          if (isRollcallError(error) && isNoInstance(error.message)) return [];
+          if (isRollcallError(error) && error.code === 'NO_INSTANCE') return [];
           throw error;
         }
       },
