@@ -4,7 +4,6 @@
  */
 
 import { decodeInstances } from '../catalog/instance-filter.js';
-import { validateBody } from '../codec/command.js';
 import { encodeSettings, validateSettings } from '../codec/service-settings.js';
 import { toValidationError } from '../codec/validation-error.js';
 import type * as wire from '../gen/index.js';
@@ -32,7 +31,6 @@ import {
   type OperationsOf,
   readOperation,
   revisionResponse,
-  toRejectionError,
   toWriteRequest,
   writeOperation,
 } from './operation.js';
@@ -140,19 +138,6 @@ export const CATALOG_OPERATIONS: OperationsOf<
         ? register.toRequest(message, header, caller)
         : invalidArgument(STATIC_ONLY_MESSAGE),
   },
-  PreviewRegister: readOperation(
-    'registration',
-    (message, caller) => {
-      const parsed = parseRegisterRequest(message, caller);
-      if (parsed instanceof RollcallError) return parsed;
-      const { body } = parsed;
-      return validateBody(body) ?? { type: 'previewRegister', body, time: caller.registeredAt };
-    },
-    ({ preview }) => {
-      if (preview.type === 'refused') return toRejectionError(preview);
-      return { takesOver: preview.takesOver, override: preview.override };
-    },
-  ),
   Deregister: writeOperation(toDeregisterCommand, revisionResponse),
   Instances: readOperation(
     'nodes',

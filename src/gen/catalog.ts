@@ -29,11 +29,6 @@ export type Catalog = {
    * attach to a session without detaching the session's stream, so it fails with INVALID_ARGUMENT.
    */
   readonly Register: Method<RegisterRequest, RegisterResponse>;
-  /**
-   * Dry run of a static or session-bound registration. Fails with the same error as the real
-   * request would, but registers nothing.
-   */
-  readonly PreviewRegister: Method<RegisterRequest, PreviewRegisterResponse>;
   /** Removes an instance from the catalog. */
   readonly Deregister: Method<DeregisterRequest, DeregisterResponse>;
   /** Returns a service's settings and its instance count. */
@@ -561,14 +556,6 @@ export interface RegisterResponse {
    * list.
    */
   readonly tookOver: boolean;
-}
-
-export interface PreviewRegisterResponse {
-  /** True if the registration would take over the existing instance with this ID. */
-  readonly takesOver: boolean;
-  /** The operator override that would apply to the instance, if any. */
-  readonly override: Override | undefined;
-  readonly revision: number;
 }
 
 /** Replaces the registered properties of an instance. */

@@ -124,7 +124,6 @@ export interface Messages {
   OverridesResponse: catalog.OverridesResponse;
   PeerProbe: cluster.PeerProbe;
   PollInterval: sessions.PollInterval;
-  PreviewRegisterResponse: catalog.PreviewRegisterResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
   ProtocolData: tree.ProtocolData;

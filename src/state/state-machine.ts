@@ -28,7 +28,6 @@ import type {
 import type { TreeEvent } from '../model/event.js';
 import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-types.js';
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
-import type { Override } from '../model/node.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
@@ -82,10 +81,6 @@ export type Sender = Omit<Envelope, 'origin'>;
 /** The dry-run result of a registration that would succeed. */
 export interface RegistrationPreview {
   readonly type: 'claim';
-  /** True if the registration would replace the current one with the same id. */
-  readonly takesOver: boolean;
-  /** The operator override that would apply to the instance, if any. */
-  readonly override: Override | undefined;
 }
 
 /**
@@ -153,9 +148,7 @@ export class Tree extends TreeView {
     const rejection = authorizeCommand(body, applyContext) ?? checkRegistration(body, applyContext);
     if (rejection !== undefined)
       return toClientOutcome(rejection, applyContext.root) as RejectedOutcome;
-    const path = instancePath(body.service, body.id);
-    const override = this.state.overrides.get(path);
-    return { type: 'claim', takesOver: this.state.nodes.get(path) !== undefined, override };
+    return { type: 'claim' };
   }
 
   /** Dry-runs a command for a managed instance at the given time. It changes nothing. */

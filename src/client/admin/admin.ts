@@ -18,7 +18,6 @@ import { services } from '../../rpc/service-definitions.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { ignoreErrorCodes } from '../core/operation.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
-import { toRegisterRequest } from '../discovery/catalog-operations.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 
@@ -137,7 +136,7 @@ const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (
   },
 });
 
-type OverrideMethodName = 'drain' | 'block' | 'undrain' | 'overrides' | 'previewRegister';
+type OverrideMethodName = 'drain' | 'block' | 'undrain' | 'overrides';
 
 const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => {
   const createOverrideMethod =
@@ -169,14 +168,6 @@ const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => 
         if (page.nextAfter === '') return overrides;
         pageCursor = page.nextAfter;
       }
-    },
-    async previewRegister(instance, options = {}) {
-      checkObject('instance', instance);
-      checkOptions('previewRegister', options);
-      const { takeover, static: isStatic, ...callOptions } = options;
-      const request = { ...toRegisterRequest(instance), takeover, static: isStatic };
-      const response = await rpc.read(services.Catalog.PreviewRegister, request, callOptions);
-      return { ...response, override: response.override && fromOverrideMessage(response.override) };
     },
   };
 };

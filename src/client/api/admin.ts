@@ -4,7 +4,7 @@
  */
 import type * as wire from '../../gen/index.js';
 import type { AuditAction, DepartureReason, ValueAction } from '../../model/audit-records.js';
-import type { InstanceSpec, RememberedSuspect } from '../../model/instance.js';
+import type { RememberedSuspect } from '../../model/instance.js';
 import type { MemberAction } from '../../model/membership.js';
 import type { Override } from '../../model/node.js';
 import type { AccessAdmin } from './access.js';
@@ -55,15 +55,6 @@ export interface OverrideView extends Omit<Override, 'revision'> {
   readonly service: string;
   readonly id: string;
   readonly revision: RevisionNumber;
-}
-
-/**
- * Result of a registration dry run. A dry run does not reserve the instance ID, so another server
- * may still take it first.
- */
-export interface RegistrationPreview extends Omit<wire.PreviewRegisterResponse, 'override'> {
-  /** The operator override that would apply to the instance, if any. */
-  readonly override: Override | undefined;
 }
 
 /** Record of an ended registration, with the reason why the instance was deregistered. */
@@ -160,17 +151,6 @@ export interface Admin {
     service: string,
     options?: CallOptions & AuditInfo,
   ): Promise<{ readonly revision: RevisionNumber; readonly instances: number }>;
-  /**
-   * Dry run of a registration. Changes nothing, but rejects with the same errors as `register`,
-   * such as ID_IN_USE or DENIED.
-   */
-  previewRegister(
-    instance: InstanceSpec,
-    options?: CallOptions & {
-      readonly takeover?: boolean | undefined;
-      readonly static?: boolean | undefined;
-    },
-  ): Promise<RegistrationPreview>;
   /** Lists the operator overrides of all services, or only those of `options.service`. */
   overrides(
     options?: CallOptions & { readonly service?: string | undefined },

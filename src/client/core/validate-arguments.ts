@@ -355,7 +355,6 @@ const OPTIONS_BY_CALL = {
   } satisfies OptionSchemaFor<api.LargestNodesOptions>,
   diagnose: MEMBER_CALL_OPTIONS,
   removeNamespace: { ...CALL_OPTIONS, ...AUDIT_OPTIONS, recursive: true },
-  previewRegister: { ...CALL_OPTIONS, takeover: true, static: true },
   overrides: { ...CALL_OPTIONS, service: true },
   departures: { ...CALL_OPTIONS, id: true },
   changeMember: {

@@ -147,7 +147,7 @@ export function planDeregister(params: DeregisterParams): OperationPlan<api.Dele
   });
 }
 
-export function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
+function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
   checkState(spec.state);
   return { ...spec, state: toStateEnum(spec.state) };
 }

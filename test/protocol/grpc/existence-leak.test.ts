@@ -118,11 +118,6 @@ const CALLS: readonly (readonly [string, object, RequestBuilder])[] = [
     Catalog.Register,
     (name) => ({ ...instanceRequest(name), address: '10.0.0.9', port: 1, static: true }),
   ],
-  [
-    'Catalog.PreviewRegister',
-    Catalog.PreviewRegister,
-    (name) => ({ ...instanceRequest(name), address: '10.0.0.9', port: 1 }),
-  ],
   ['Sessions.Get', Sessions.Get, (name) => ({ session: sessionIds[name]! })],
   ['Sessions.Revoke', Sessions.Revoke, (name) => ({ session: sessionIds[name]! })],
   ['Access.RemoveRule', Access.RemoveRule, (name) => ({ kind: 'token', name })],

@@ -155,11 +155,6 @@ describe('an SDK call with an invalid argument', () => {
     ],
     ['missing quota limits', /\blimits\b/, (it) => it.admin.setQuota('/a', unsafeCast(undefined))],
     [
-      'a missing instance to preview',
-      /\binstance\b/,
-      (it) => it.admin.previewRegister(unsafeCast(undefined)),
-    ],
-    [
       'missing token options',
       /\btokenOptions\b/,
       (it) => it.admin.access.createToken('ann', unsafeCast(undefined)),

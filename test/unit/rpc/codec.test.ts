@@ -88,7 +88,6 @@ describe('service definitions', () => {
       'Instances',
       'Subscribe',
       'Register',
-      'PreviewRegister',
       'Deregister',
       'GetService',
       'SetService',

@@ -30,7 +30,6 @@ export interface RegisterFlags extends CheckFlags {
   readonly sessionTimeout?: number;
   readonly grace?: number;
   readonly takeover?: true;
-  readonly dryRun?: true;
 }
 
 /**

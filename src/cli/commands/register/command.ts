@@ -19,7 +19,7 @@ import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { PeriodicCheck } from '../../../model/periodic-check.js';
-import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
+import { type Command, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';
 import {
@@ -96,8 +96,7 @@ export function addRegister(program: Command): void {
     )
     .option('--session-timeout <duration>', timeoutHelp, parseDurationOption)
     .option('--grace <duration>', graceHelp, parseDurationOption)
-    .option('--takeover', 'take over the ID from its current holder, which is deregistered')
-    .option('--dry-run', 'show what would be registered and who holds the ID; change nothing');
+    .option('--takeover', 'take over the ID from its current holder, which is deregistered');
   command
     .examples([
       ['web -- node server.js', 'on a free port, passed in $PORT'],
@@ -109,7 +108,6 @@ export function addRegister(program: Command): void {
         'db --port 5432 --address 10.0.0.9 --static --check tcp://10.0.0.9:5432',
         'a remote server, health-checked by this command',
       ],
-      ['web --id blue --port 8080 --dry-run', 'check whether the ID is free'],
     ])
     .addHelpText('after', HELP);
 }
@@ -146,15 +144,11 @@ async function runRegister(command: Command, request: RegisterInvocation): Promi
   validateFlagCombination(request);
   const { commandLine, flags } = request;
   const checks = toPeriodicChecks(flags);
-  const isWrapped = commandLine.length > 0 && flags.dryRun !== true;
+  const isWrapped = commandLine.length > 0;
   if (isWrapped) execInitShellIfPid1();
   const port = await choosePort(request);
   const registerArgs = toRegisterArgs(request, port);
   await withClient(command, async (client) => {
-    if (flags.dryRun === true) {
-      const { dryRun } = await import('./dry-run.js');
-      return dryRun(client, registerArgs, resolveEndpoints(command).join(', '));
-    }
     const reportHealth = await createCheckReporter(checks, registerArgs);
     if (!isWrapped) return registerExistingServer(client, registerArgs, reportHealth);
     const { code, signal } = await runAndRegister(client, commandLine, registerArgs, reportHealth);

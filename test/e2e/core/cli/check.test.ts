@@ -16,7 +16,7 @@ import {
   startHttpServer,
 } from '../../../support/cli/check/servers.js';
 import { TestCluster } from '../../../support/cluster.js';
-import { DURATION, normalizeOutput } from '../../../support/process-output.js';
+import { normalizeOutput } from '../../../support/process-output.js';
 import { type Process, Processes } from '../../../support/processes.js';
 
 const processes = new Processes();
@@ -197,8 +197,6 @@ describe('a static instance', () => {
       state: 'DOWN',
     };
     expect(parse(listing.out)).toMatchObject([expectedFields]);
-    const dryRun = await processes.run('register', ...args, '--dry-run');
-    expect(dryRun.out).toContain('static');
     await client.deregister('static', 'a');
     expect(await getState('static')).toBeUndefined();
   });
@@ -245,52 +243,5 @@ describe('a server behind NAT or port mapping', () => {
     const { code, err } = await processes.run('register', 'x', '--port', '1', '--advertise', 'web');
     expect(code).toBe(2);
     expect(err).toContain('HOST:PORT');
-  });
-});
-
-describe('a dry run', () => {
-  it('`register --dry-run` shows who holds the ID, fails as a real run would, and changes nothing', async () => {
-    const port = await startHttpServer((_, response) => response.end());
-    register('dry', port);
-    await waitForState('dry', 'UP');
-    const args = ['register', 'dry', '--id', 'a', '--port', '1', '--dry-run'];
-    const conflictingRun = await processes.run(...args);
-    expect(conflictingRun.code).toBe(1);
-    expect(conflictingRun.out).toContain(`127.0.0.1:${port}`);
-    expect(normalizeOutput(conflictingRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
-      "would register dry/a
-        url       http://127.0.0.1:1
-        address   the whole cluster runs on this machine
-        state     UP
-        weight    100
-        lifetime  while the registering process runs: session <duration>, grace <duration>
-        ID        held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
-        result    the id is in use by a live registration: 127.0.0.1:<port>"
-    `);
-    expect(conflictingRun.err).toContain('--takeover');
-    const takeoverRun = await processes.run(...args, '--takeover');
-    expect(takeoverRun.code).toBe(0);
-    expect(normalizeOutput(takeoverRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
-      "would register dry/a
-        url       http://127.0.0.1:1
-        address   the whole cluster runs on this machine
-        state     UP
-        weight    100
-        lifetime  while the registering process runs: session <duration>, grace <duration>
-        ID        held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
-        result    it would replace 127.0.0.1:<port>"
-    `);
-    expect((await client.instances('dry')).instances).toMatchObject([{ id: 'a', port }]);
-  });
-
-  it('`register --dry-run` reports that only local checks ran when the cluster is unreachable', async () => {
-    const baseArgs = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
-    const { code, err, out } = await processes.run(...baseArgs, '--port', '1');
-    expect({ code, out }).toEqual({ code: 3, out: '' });
-    expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-      "error: the local checks passed, but the cluster did not respond: no member responded in time at 127.0.0.1:1
-        hint: check that the members are running, or specify other members' client addresses (port 8655) with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a local cluster for testing"
-    `);
-    expect((await processes.run(...baseArgs, '--port', '0')).code).toBe(2);
   });
 });

@@ -82,10 +82,11 @@ describe('the instance list', () => {
     expect(out).toBe('a\nb\nc\n');
   });
 
-  it('a second `register` with an ID in use fails with ID_IN_USE and suggests --takeover', async () => {
+  it('a second `register` with an ID in use fails with ID_IN_USE, names the holder and suggests --takeover', async () => {
     const { code, err } = await register('c', ports[3]!).ended;
     expect(code).toBe(1);
     expect(err).toContain('ID_IN_USE');
+    expect(err).toContain(`127.0.0.1:${ports[2]}`);
     expect(err).toContain('--takeover');
   });
 
