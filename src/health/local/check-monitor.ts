@@ -205,14 +205,16 @@ export class CheckMonitor {
     const prefix = state === 'STARTING' ? 'is still ' : '';
     const text = `${prefix}${state}: ${reports.map(describeResult).join('; ')}`;
     try {
-      let revision = 0;
-      for (const { check, report } of changes) {
-        signal.throwIfAborted();
+      // All results are handed over at once. The registration keeps them even if a write fails.
+      const writes = changes.map(async ({ check, report }) => {
         check.reportedStatus = undefined;
-        ({ revision } = await sink.reportCheck(report, writeOptions));
+        const { revision } = await sink.reportCheck(report, writeOptions);
         check.reportedStatus = report.status;
         check.loggedOutput = report.output;
-      }
+        return revision;
+      });
+      await Promise.allSettled(writes);
+      let revision = Math.max(0, ...(await Promise.all(writes)));
       // A shutdown may have begun meanwhile, whose DRAINING state must stay.
       signal.throwIfAborted();
       if (endsStartup) ({ revision } = await sink.markStarted(writeOptions));

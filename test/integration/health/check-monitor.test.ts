@@ -185,6 +185,18 @@ it('an instance with two checks is STARTING until both have passed, and DOWN whe
   });
 });
 
+it('a report that fails does not keep the results of other checks from the registration', async () => {
+  const registration = new FakeRegistration();
+  const reportedIds = new Set<string>();
+  registration.reportCheck = async ({ id }) => {
+    reportedIds.add(id);
+    throw new RollcallError('TIMEOUT', 'no', { outcome: 'unknown' });
+  };
+  await registration.runCheck(['', ''], { probe: () => true, successesBeforePassing: 1 });
+  await expect.poll(() => [...reportedIds]).toEqual(['c0', 'c1']);
+  registration.end();
+});
+
 it('a monitor that is stopped during its first report does not mark the instance UP', async () => {
   const registration = new FakeRegistration();
   registration.reportCheck = async () => {
