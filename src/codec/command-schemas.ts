@@ -28,6 +28,7 @@ import {
   CHECK_RESULT,
   CHECK_SPEC,
   EXTENSION_SPEC,
+  HEALTH_SPEC,
   HOST,
   trailing,
 } from './instance-extension.js';
@@ -129,7 +130,13 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     data: field.data(),
     extension: EXTENSION_SPEC,
   },
-  updateInstance: { service: SERVICE, id: NAME, incarnation: COUNT, data: field.data() },
+  updateInstance: {
+    service: SERVICE,
+    id: NAME,
+    incarnation: COUNT,
+    data: field.data(),
+    extension: HEALTH_SPEC,
+  },
   deregister: { service: SERVICE, id: NAME, incarnation: COUNT, actor: TEXT, reason: TEXT },
   setOverride: {
     service: SERVICE,

@@ -133,20 +133,31 @@ export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
   };
 }
 
+const CHECK_SPECS = listOf(CHECK_SPEC, 1, CHECKS_PER_INSTANCE_MAX);
+
 /** The last field of a registration. */
 export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
   ...trailing(
     structCodec<ExtensionSpec>({
-      checks: listOf(CHECK_SPEC, 1, CHECKS_PER_INSTANCE_MAX),
+      checks: CHECK_SPECS,
       protocolData: PROTOCOL_DATA,
       host: optional(HOST),
       keepsOtherChecks: MARKER,
+      maintenance: trailing(TEXT),
     }),
   ),
   validate: (spec, _, { isStatic }: { readonly isStatic: boolean }) => {
     if (spec?.host !== undefined && !isStatic) return 'a managed instance cannot have a session';
     return spec && validateExtensionSpec(spec);
   },
+};
+
+type HealthSpec = Pick<ExtensionSpec, 'checks' | 'maintenance'>;
+
+/** The last field of an update. */
+export const HEALTH_SPEC: Field<HealthSpec | undefined> = {
+  ...trailing(structCodec<HealthSpec>({ checks: CHECK_SPECS, maintenance: optional(TEXT) })),
+  validate: (spec) => spec && validateExtensionSpec(spec),
 };
 
 /** An extension with each check's data in one place, so that the order of a map cannot matter. */
@@ -209,9 +220,11 @@ export function isSameExtensionSpec(a: ExtensionSpec, b: ExtensionSpec): boolean
   return first.length === second.length && first.every((byte, index) => byte === second[index]);
 }
 
-/** Returns an error message if the checks or the protocol data of a registration are invalid. */
+/** Returns an error message if any part of a registration's extension is invalid. */
 export function validateExtensionSpec(spec: ExtensionSpec): string | undefined {
-  const { checks, protocolData, host } = spec;
+  const { checks, protocolData, host, maintenance } = spec;
+  if (host !== undefined && maintenance !== undefined)
+    return 'a managed instance cannot register in maintenance mode: start it afterwards';
   if (checks.length > CHECKS_PER_INSTANCE_MAX)
     return formatTooLarge(`${checks.length} checks, ${CHECKS_PER_INSTANCE_MAX} is the limit`);
   for (const [index, check] of checks.entries()) {
@@ -224,6 +237,7 @@ export function validateExtensionSpec(spec: ExtensionSpec): string | undefined {
   }
   return (
     validateText('protocol data', protocolData?.json ?? '', PROTOCOL_DATA_BYTES_MAX) ??
+    validateText('maintenance reason', maintenance ?? '') ??
     (host === undefined ? undefined : validateHost(host))
   );
 }

@@ -193,7 +193,10 @@ export interface Register extends InstanceRef {
   readonly isStatic: boolean;
   /** If true, replaces a live registration that has the same id. */
   readonly takeover: boolean;
-  /** The checks and protocol data. With a `host`, the instance is managed and must be static. */
+  /**
+   * The checks, maintenance mode and protocol data. With a `host`, the instance is managed and must
+   * be static.
+   */
   readonly extension?: ExtensionSpec | undefined;
 }
 
@@ -209,6 +212,8 @@ export interface UpdateInstance extends InstanceRef {
    * NO_NODE.
    */
   readonly incarnation: Revision;
+  /** If set, replaces the checks and the maintenance mode in the same revision. */
+  readonly extension?: Pick<ExtensionSpec, 'checks' | 'maintenance'> | undefined;
 }
 
 /**

@@ -52,6 +52,19 @@ export function applyExtensionSpec(
   return extension;
 }
 
+/**
+ * Like `applyExtensionSpec`, for an instance that is not managed. Its owner states its health
+ * completely, so a spec without maintenance mode ends that mode.
+ */
+export function applyUnmanagedSpec(
+  previous: InstanceExtension | undefined,
+  spec: ExtensionSpec,
+  stamp: Stamp,
+): InstanceExtension {
+  const mode = { scope: 'instance', reason: spec.maintenance } as const;
+  return withMaintenance(applyExtensionSpec(previous, spec, stamp), mode, stamp);
+}
+
 /** Adds or replaces a check. One that the cluster times keeps its result, as in Consul. */
 export function withCheck(
   extension: InstanceExtension,

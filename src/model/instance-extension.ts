@@ -63,6 +63,8 @@ export interface ExtensionSpec {
   readonly host?: string;
   /** If set, the checks of the owner's earlier registration that `checks` does not name are kept. */
   readonly keepsOtherChecks?: true;
+  /** The reason, if the instance is in maintenance mode. A managed instance cannot have it. */
+  readonly maintenance?: string;
 }
 
 /** Selects managed instances. An omitted field matches all. */

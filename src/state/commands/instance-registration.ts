@@ -5,13 +5,23 @@
  */
 
 import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
+import { isSameExtensionSpec } from '../../codec/instance-extension.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
 import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
+import {
+  applyUnmanagedSpec,
+  EMPTY_EXTENSION,
+  findCheck,
+  getMaintenanceReason,
+  toExtensionSpec,
+} from '../../model/extension-changes.js';
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
+import type { InstanceExtension } from '../../model/instance-extension.js';
 import { DELETE, type Override, WRITE } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { formatEndpoint } from '../departed-instances.js';
+import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
 import {
   buildExtension,
@@ -95,7 +105,40 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
     context.checkSuspectWrite(node) ??
     checkManagedData(path, body.data, context) ??
     context.checkQuota(path, body.data.length - node.dataLength);
-  return rejection ?? { type: 'set', stat: context.setData(node, body.data) };
+  if (rejection !== undefined) return rejection;
+  const extension = buildUpdatedExtension(body, path, context);
+  if (extension === undefined) return { type: 'set', stat: context.setData(node, body.data) };
+  if ('type' in extension) return extension;
+  context.setExtension(node, extension);
+  // A change of health alone leaves the node's version, so that it does not wake ZooKeeper clients.
+  if (isSameData(node.data, body.data)) context.emit('healthChanged', node, 'client');
+  else context.setData(node, body.data);
+  return { type: 'set', stat: node.stat };
+}
+
+/** Returns the extension after an update, or undefined if the update does not change it. */
+function buildUpdatedExtension(
+  { extension: spec }: UpdateInstance,
+  path: string,
+  context: ApplyContext,
+): InstanceExtension | RejectedOutcome | undefined {
+  if (spec === undefined) return undefined;
+  const previous = context.state.extensions.get(path) ?? EMPTY_EXTENSION;
+  const { owner, protocolData } = previous;
+  if (owner !== undefined)
+    return rejected('INVALID_ARGUMENT', `${path} is managed: use the API that registered it`);
+  const extension = applyUnmanagedSpec(
+    previous,
+    { ...spec, ...(protocolData && { protocolData }) },
+    context,
+  );
+  const isUnchanged =
+    spec.maintenance === getMaintenanceReason(previous, 'instance') &&
+    isSameExtensionSpec(toExtensionSpec(previous), toExtensionSpec(extension));
+  if (isUnchanged) return undefined;
+  // Only a new check needs capacity. A full table must not keep a failure from being reported.
+  const addsCheck = spec.checks.some(({ id }) => findCheck(previous, id) === undefined);
+  return (addsCheck ? checkExtension(path, extension, context) : undefined) ?? extension;
 }
 
 /**

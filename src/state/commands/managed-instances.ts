@@ -6,7 +6,11 @@ import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
 import { decodeSpec, instancePath } from '../../codec/instance.js';
 import type { Register } from '../../model/command.js';
 import type { RejectedOutcome } from '../../model/command-outcome.js';
-import { applyExtensionSpec, withMaintenance } from '../../model/extension-changes.js';
+import {
+  applyExtensionSpec,
+  applyUnmanagedSpec,
+  withMaintenance,
+} from '../../model/extension-changes.js';
 import { worstStatus } from '../../model/health-check.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
@@ -79,8 +83,8 @@ export function buildExtension(
   if (spec === undefined) return undefined;
   const path = instancePath(body.service, body.id);
   const previous = isReregistration(body, context) ? context.state.extensions.get(path) : undefined;
+  if (spec.host === undefined) return applyUnmanagedSpec(previous, spec, context);
   const extension = applyExtensionSpec(previous, spec, context);
-  if (spec.host === undefined) return extension;
   const owner = { host: spec.host, identities: context.userIdentities ?? [] };
   return withHostMaintenance(path, { ...extension, owner }, context);
 }

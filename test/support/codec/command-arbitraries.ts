@@ -208,6 +208,21 @@ const anyHealthBody: fc.Arbitrary<CommandBody> = fc.oneof(
       { requiredKeys: ['checks', 'host'] },
     ),
   }),
+  fc.record({
+    kind: fc.constant('updateInstance' as const),
+    ...registration,
+    data: anyData,
+    extension: fc.record(
+      {
+        checks: fc.uniqueArray(
+          anyCheckSpec.map(({ definition: _, ...check }) => check),
+          { selector: ({ id }) => id, maxLength: 3 },
+        ),
+        maintenance: text,
+      },
+      { requiredKeys: ['checks'] },
+    ),
+  }),
   fc.record({ kind: fc.constant('putCheck' as const), ...registration, check: anyCheckSpec }),
   fc.record({ kind: fc.constant('removeCheck' as const), ...registration, checkId: nonEmptyText }),
   fc.record({

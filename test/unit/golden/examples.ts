@@ -529,6 +529,26 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     data: toBytes('{"name":"web"}'),
     extension: { checks: [], protocolData: { protocol: 'eureka', json: '{}' } },
   },
+  'a registration in maintenance mode': {
+    kind: 'register',
+    service: 'web',
+    id: 'vm-1-80',
+    address: '10.0.0.1',
+    port: 80,
+    isStatic: false,
+    takeover: false,
+    data: toBytes('{"name":"web"}'),
+    extension: { checks: [], maintenance: 'new disk' },
+  },
+  'an update with checks and maintenance mode': {
+    kind: 'updateInstance',
+    ...REGISTRATION,
+    data: toBytes('{"name":"web"}'),
+    extension: {
+      checks: [{ id: 'db', kind: 'custom', status: 'warning', output: 'slow' }],
+      maintenance: 'new disk',
+    },
+  },
   'a new check': {
     kind: 'putCheck',
     ...REGISTRATION,

@@ -1,8 +1,9 @@
 /** Tests how the state machine stores and changes the checks and maintenance mode of instances. */
 import { describe, expect, it } from 'vitest';
-import { decodeInstance } from '../../../src/codec/instance.js';
+import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asTerm } from '../../../src/model/id-types.js';
+import type { ExtensionSpec } from '../../../src/model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ExtensionTable } from '../../../src/state/instance-extensions.js';
@@ -405,5 +406,76 @@ describe('a check that times out', () => {
     const operations = [{ kind: 'raise', path: A, version: 7, createCount: 0 }] as const;
     driver.execute({ kind: 'transact', guards: [], operations });
     expect(suspectsOf(driver)).toEqual(['UP listed']);
+  });
+});
+
+describe("the complete state of a session's instance", () => {
+  const FAILING = [customCheck('db', 'critical')];
+
+  function withUpdater() {
+    const { driver, sender } = withSession('passing');
+    const update = (extension: ExtensionSpec, data = driver.tree.get(A)!.data): CommandBody => {
+      const { incarnation } = driver.tree.get(A)!.stat;
+      return { kind: 'updateInstance', ...TARGET, incarnation, data, extension };
+    };
+    return { driver, sender, update };
+  }
+
+  it('is replaced by a registration in the same session, which ends maintenance mode', () => {
+    const { driver, sender } = withSession('passing');
+    driver.execute(setMaintenance('kernel'), sender);
+    expect(stateOf(driver)).toBe('DOWN');
+    const extension = { checks: [customCheck('db', 'passing')] };
+    driver.execute(register('web', 'a', { extension }), sender);
+    expect(stateOf(driver)).toBe('UP');
+  });
+
+  it('is registered in maintenance mode with one event', () => {
+    const driver = new Driver();
+    const sender = { session: driver.open(), epoch: 1 };
+    const extension = { checks: [], maintenance: '' };
+    const { events } = driver.apply(register('web', 'a', { extension }), sender);
+    expect(events.filter(({ path }) => path === A).map(decodeInstance)).toMatchObject([
+      { state: 'DOWN', maintenance: [{ scope: 'instance', reason: '' }] },
+    ]);
+  });
+
+  it('is updated with one event, and keeps its incarnation', () => {
+    const { driver, sender, update } = withUpdater();
+    const before = readInstance(driver)!;
+    const checks = [customCheck('disk', 'warning')];
+    const data = encodeInstance({ ...before, weight: 7 });
+    const { events } = driver.apply(update({ checks, maintenance: 'x' }, data), sender);
+    const { incarnation } = before;
+    expect(events.map(decodeInstance)).toMatchObject([
+      { incarnation, weight: 7, state: 'DOWN', checks, maintenance: [{ reason: 'x' }] },
+    ]);
+    driver.execute(update({ checks: [] }), sender);
+    expect([stateOf(driver), checksOf(driver)]).toEqual(['UP', undefined]);
+  });
+
+  it("leaves the node's version alone if only the health changes", () => {
+    const { driver, sender, update } = withUpdater();
+    const { version } = driver.tree.get(A)!.stat;
+    const { events } = driver.apply(update({ checks: FAILING }), sender);
+    expect(events.map(({ type }) => type)).toEqual(['healthChanged']);
+    expect([stateOf(driver), driver.tree.get(A)!.stat.version]).toEqual(['DOWN', version]);
+  });
+
+  it('keeps its protocol data in an update', () => {
+    const { driver, sender, update } = withUpdater();
+    const protocolData = { protocol: 'consul', json: '{}' } as const;
+    driver.execute(register('web', 'a', { extension: { checks: [], protocolData } }), sender);
+    driver.execute(update({ checks: FAILING }), sender);
+    expect(driver.tree.get(A)!.extension).toMatchObject({ protocolData });
+  });
+
+  it('cannot replace the checks of a managed instance', () => {
+    const driver = withManaged('x');
+    const { data, stat } = driver.tree.get(A)!;
+    const { incarnation } = stat;
+    const body = { kind: 'updateInstance', ...TARGET, incarnation, data } as const;
+    expect(driver.executeForCode({ ...body, extension: { checks: [] } })).toBe('INVALID_ARGUMENT');
+    expect(checksOf(driver)).toHaveLength(1);
   });
 });
