@@ -37,12 +37,9 @@ import {
 import {
   type ParsedRegistration,
   parseRegisterRequest,
-  parseReportCheckRequest,
   parseUpdateRequest,
   toDeregisterCommand,
   toRegisteredInstance,
-  toRemoveCheckCommand,
-  toSetMaintenanceCommand,
 } from './registration.js';
 import { toStatResponse } from './tree-operations.js';
 
@@ -81,17 +78,6 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
   },
 };
 
-const reportCheck: Operation<wire.ReportCheckRequest, never>['toRequest'] = (message, header) =>
-  toWriteRequest(parseReportCheckRequest(message), header);
-
-const removeCheck: Operation<wire.RemoveCheckRequest, never>['toRequest'] = (message, header) =>
-  toWriteRequest(toRemoveCheckCommand(message), header);
-
-const setMaintenance: Operation<wire.SetMaintenanceRequest, never>['toRequest'] = (
-  message,
-  header,
-) => toWriteRequest(toSetMaintenanceCommand(message), header);
-
 /**
  * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
  * draining.
@@ -118,9 +104,6 @@ export function withMissingCount<C extends { readonly up: number }>(counts: C, e
 export const SESSION_REGISTRATION_OPERATIONS = {
   register,
   updateInstance,
-  reportCheck: { toRequest: reportCheck },
-  removeCheck: { toRequest: removeCheck },
-  setMaintenance: { toRequest: setMaintenance },
 };
 
 const STATIC_ONLY_MESSAGE =

@@ -9,19 +9,24 @@ import {
   generateCandidateIds,
   validateSpec,
 } from '../catalog/registration-spec.js';
-import { parseCheck, parseChecks } from '../catalog/reported-checks.js';
+import { parseChecks } from '../catalog/reported-checks.js';
 import { buildInstance, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { extractHost, isLoopback } from '../lib/net/address.js';
 import type { Deregister, Register, UpdateInstance } from '../model/command.js';
 import type { RegisteredOutcome } from '../model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
-import { applyExtensionSpec } from '../model/extension-changes.js';
+import { applyUnmanagedSpec } from '../model/extension-changes.js';
 import type { CheckReport } from '../model/health-check.js';
-import type { PutCheck, RemoveCheck, SetMaintenance } from '../model/health-commands.js';
+import type { PutCheck } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
-import { MIRRORED_FROM, type ProtocolData, toCatalogId } from '../model/instance-extension.js';
+import {
+  MIRRORED_FROM,
+  type ProtocolData,
+  toCatalogId,
+  toHealthSpec,
+} from '../model/instance-extension.js';
 import { fromStateEnum } from '../rpc/proto-conversions.js';
 import type { Service } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
@@ -68,6 +73,7 @@ interface RegisterOptions {
   readonly takeover: boolean;
   readonly checks?: readonly CheckReport[];
   readonly protocolData?: ProtocolData | undefined;
+  readonly maintenance?: string | undefined;
 }
 
 export interface ParsedRegistration {
@@ -77,13 +83,14 @@ export interface ParsedRegistration {
 
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover, checks = [], protocolData }: RegisterOptions,
+  { isStatic, takeover, checks = [], protocolData, maintenance }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
   const body = { kind: 'register', service, id, address, port, data, isStatic, takeover } as const;
-  if (checks.length === 0 && protocolData === undefined) return body;
-  return { ...body, extension: { checks, ...(protocolData && { protocolData }) } };
+  if (checks.length === 0 && protocolData === undefined && maintenance === undefined) return body;
+  const extension = { ...toHealthSpec(checks, maintenance), ...(protocolData && { protocolData }) };
+  return { ...body, extension };
 }
 
 /** Returns the instance that a register command has created. */
@@ -94,7 +101,7 @@ export function toRegisteredInstance(
 ): Instance {
   if (extension === undefined) return buildInstance(spec, outcome);
   const stamp = { revision: outcome.stat.modifyRevision, time: outcome.stat.modifyTime };
-  const applied = applyExtensionSpec(undefined, extension, stamp);
+  const applied = applyUnmanagedSpec(undefined, extension, stamp);
   return buildInstance(spec, { ...outcome, extension: applied });
 }
 
@@ -108,8 +115,9 @@ export function parseRegisterRequest(
   if (checks instanceof RollcallError) return checks;
   const protocolData = message.protocolData && parseProtocolData(message.protocolData, spec);
   if (protocolData instanceof RollcallError) return protocolData;
-  const { static: isStatic, takeover } = message;
-  return { spec, body: toRegisterCommand(spec, { isStatic, takeover, checks, protocolData }) };
+  const { static: isStatic, takeover, maintenance } = message;
+  const options = { isStatic, takeover, checks, protocolData, maintenance };
+  return { spec, body: toRegisterCommand(spec, options) };
 }
 
 /**
@@ -144,27 +152,19 @@ export function parseUpdateRequest(
   caller: CallerInfo,
 ): UpdateInstance | RollcallError {
   if (message.instance === undefined) return invalidArgument('instance must be set');
-  if (message.instance.checks.length > 0)
-    return invalidArgument('an update cannot change checks: use report_check for each');
   if (message.instance.protocolData !== undefined)
     return invalidArgument('an update cannot change protocol_data: register again');
   const spec = toInstanceSpec(message.instance, caller);
   if (spec instanceof RollcallError) return spec;
-  return toUpdateCommand(spec, asRevision(message.incarnation));
+  const checks = parseChecks(message.instance.checks);
+  if (checks instanceof RollcallError) return checks;
+  const extension = toHealthSpec(checks, message.instance.maintenance);
+  return { ...toUpdateCommand(spec, asRevision(message.incarnation)), extension };
 }
 
 export function toUpdateCommand(spec: InstanceSpec, incarnation: Revision): UpdateInstance {
   const { service, id } = spec;
   return { kind: 'updateInstance', service, id, data: encodeInstance(spec), incarnation };
-}
-
-export function parseReportCheckRequest(
-  message: wire.ReportCheckRequest,
-): PutCheck | RollcallError {
-  if (message.check === undefined) return invalidArgument('check must be set');
-  const check = parseCheck(message.check);
-  if (check instanceof RollcallError) return check;
-  return toPutCheckCommand(message, check, asRevision(message.incarnation));
 }
 
 export function toPutCheckCommand(
@@ -173,18 +173,6 @@ export function toPutCheckCommand(
   incarnation: Revision,
 ): PutCheck {
   return { kind: 'putCheck', service, id, incarnation, check };
-}
-
-export function toRemoveCheckCommand(message: wire.RemoveCheckRequest): RemoveCheck {
-  const { service, id, checkId } = message;
-  const incarnation = asRevision(message.incarnation);
-  return { kind: 'removeCheck', service, id, incarnation, checkId };
-}
-
-export function toSetMaintenanceCommand(message: wire.SetMaintenanceRequest): SetMaintenance {
-  const { service, id, enabled: isEnabled, reason } = message;
-  const incarnation = asRevision(message.incarnation);
-  return { kind: 'setMaintenance', service, id, incarnation, isEnabled, reason };
 }
 
 export function toDeregisterCommand(message: wire.DeregisterRequest): Deregister {

@@ -142,8 +142,6 @@ export class StreamRegistrations {
   /** Reports a check of an instance that the same principal has registered through this member. */
   reportCheck(message: wire.ReportCheckRequest, principal: Principal, onUpdated: UpdateCallback) {
     if (message.check === undefined) return onUpdated(invalidArgument('check must be set'));
-    if (message.incarnation !== 0)
-      return onUpdated(invalidArgument('incarnation is only for session streams: leave it unset'));
     const registration = this.#find(principal, message);
     if (registration instanceof RollcallError) return onUpdated(registration);
     registration.reportCheck(message.check, onUpdated);

@@ -1,7 +1,7 @@
 /**
  * The health checks that an instance's owner reports: the latest results, and which of them are
- * written to the catalog. The SDK and stream registrations keep one for each instance, so that only
- * changes are written and a re-registration carries all current results.
+ * written to the catalog. A stream registration keeps one for its instance, so that only changes
+ * are written and a re-registration carries all current results.
  */
 import { validateExtensionSpec } from '../codec/instance-extension.js';
 import { toValidationError } from '../codec/validation-error.js';
@@ -21,8 +21,6 @@ export class ReportedChecks {
   readonly #desired = new Map<string, CheckReport>();
   readonly #written = new Map<string, CheckReport>();
 
-  readonly #removedIds = new Set<string>();
-
   constructor(initial: readonly CheckReport[]) {
     for (const check of initial) this.#desired.set(check.id, check);
   }
@@ -36,34 +34,18 @@ export class ReportedChecks {
     return this.all.filter((check) => this.#written.get(check.id) !== check);
   }
 
-  /** The IDs of removed checks that may still be in the catalog. */
-  get removedIds(): readonly string[] {
-    return [...this.#removedIds];
-  }
-
-  remove(id: string): void {
-    if (this.#desired.delete(id)) this.#removedIds.add(id);
-  }
-
-  markRemoved(id: string): void {
-    this.#written.delete(id);
-    this.#removedIds.delete(id);
-  }
-
   /**
    * Validates and records a result. Returns the result that is now in force for its check. A change
-   * of the output alone is ignored, unless `compareOutput` is set.
+   * of the output alone is ignored.
    */
-  record(input: CheckInput, { compareOutput = false } = {}): CheckReport | RollcallError {
+  record(input: CheckInput): CheckReport | RollcallError {
     const previous = this.#desired.get(input.id);
     const check = parseCheck(input, previous?.kind);
     if (check instanceof RollcallError) return check;
     const error = previous === undefined ? validateChecks([...this.all, check]) : undefined;
     if (error !== undefined) return error;
-    const isSame = previous?.status === check.status && previous.kind === check.kind;
-    if (isSame && (!compareOutput || previous.output === check.output)) return previous;
+    if (previous?.status === check.status && previous.kind === check.kind) return previous;
     this.#desired.set(check.id, check);
-    this.#removedIds.delete(check.id);
     return check;
   }
 

@@ -109,7 +109,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   readonly #callStats: CallStatsReporter;
   readonly #polls: PollReporter;
   readonly #createTimeoutError = (subject: string, cause?: unknown) =>
-    waitTimeoutError(subject, this.#context.clientState.disconnectError, cause);
+    waitTimeoutError(subject, this.#context.clientState.disconnectError.value, cause);
   readonly #onAbort = (): void => void this.close();
   readonly #removeAbortListener: (() => void) | undefined;
   /** Aborted when the client closes. */
@@ -136,6 +136,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     this.#registrations = new Registrations({
       ...this.#context,
       clientState: clientState.state,
+      disconnectError: clientState.disconnectError,
       fetchCluster: (options) => this.#fetchClusterAddresses(options),
       closeSignal: this.#closeController.signal,
       checkOpen: (signal) => this.#checkOpen(signal),

@@ -15,6 +15,7 @@ import type { Revision } from '../model/id-types.js';
 import type {
   CheckWrite,
   ExtensionSpec,
+  HealthSpec,
   InstanceExtension,
   InstanceOwner,
   ProtocolData,
@@ -151,8 +152,6 @@ export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
     return spec && validateExtensionSpec(spec);
   },
 };
-
-type HealthSpec = Pick<ExtensionSpec, 'checks' | 'maintenance'>;
 
 /** The last field of an update. */
 export const HEALTH_SPEC: Field<HealthSpec | undefined> = {

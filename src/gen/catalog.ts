@@ -538,6 +538,7 @@ export interface RegisterRequest {
   readonly registeredAt: number;
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
+  readonly maintenance: string | undefined;
   /**
    * The Consul or Eureka fields of the instance, as `rollcall mirror` and `rollcall agent` send them.
    * It requires the tag `mirrored-from` and the `operate` permission on the service, except for
@@ -546,6 +547,8 @@ export interface RegisterRequest {
   readonly protocolData: ProtocolData | undefined;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
+  /** Name of the oneof field that is set. */
+  readonly maintenanceSet?: 'maintenance';
 }
 
 export interface RegisterResponse {
@@ -558,9 +561,9 @@ export interface RegisterResponse {
   readonly tookOver: boolean;
 }
 
-/** Replaces the registered properties of an instance. */
+/** Replaces the properties, the checks and the maintenance mode of an instance in one revision. */
 export interface UpdateInstanceRequest {
-  /** The new properties. `checks` and `protocol_data` must be unset: an update changes neither. */
+  /** The complete new state. `protocol_data` must be unset, because an update cannot change it. */
   readonly instance: RegisterRequest | undefined;
   /**
    * Incarnation of the registration to update. If it does not match the current one, the request
@@ -712,33 +715,10 @@ export interface ReportCheckRequest {
   /** Instance ID, as returned by the registration. */
   readonly id: string;
   readonly check: CheckReport | undefined;
-  /**
-   * On a session stream: the incarnation of the registration. If it does not match the current one,
-   * the request fails with REPLACED. Leave it unset in Catalog.ReportCheck.
-   */
-  readonly incarnation: number;
 }
 
 export interface ReportCheckResponse {
   readonly revision: number;
-}
-
-export interface RemoveCheckRequest {
-  readonly service: string;
-  readonly id: string;
-  /** The incarnation of the registration. If it does not match, the request fails with REPLACED. */
-  readonly incarnation: number;
-  readonly checkId: string;
-}
-
-export interface SetMaintenanceRequest {
-  readonly service: string;
-  readonly id: string;
-  /** The incarnation of the registration. If it does not match, the request fails with REPLACED. */
-  readonly incarnation: number;
-  /** If true, the instance is DOWN until maintenance mode is ended, or it registers again. */
-  readonly enabled: boolean;
-  readonly reason: string;
 }
 
 export interface RegisterTtlRequest {

@@ -139,7 +139,6 @@ export interface Messages {
   RegisterTtlRequest: catalog.RegisterTtlRequest;
   RegisterTtlResponse: catalog.RegisterTtlResponse;
   RejectedUpdate: cluster.RejectedUpdate;
-  RemoveCheckRequest: catalog.RemoveCheckRequest;
   RemoveNamespaceRequest: cluster.RemoveNamespaceRequest;
   RemoveNamespaceResponse: cluster.RemoveNamespaceResponse;
   RemoveRuleRequest: access.RemoveRuleRequest;
@@ -160,7 +159,6 @@ export interface Messages {
   SessionEnded: sessions.SessionEnded;
   SessionInfo: sessions.SessionInfo;
   SetAclRequest: tree.SetAclRequest;
-  SetMaintenanceRequest: catalog.SetMaintenanceRequest;
   SetOverrideRequest: catalog.SetOverrideRequest;
   SetOverrideResponse: catalog.SetOverrideResponse;
   SetQuotaRequest: tree.SetQuotaRequest;

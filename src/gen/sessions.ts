@@ -8,11 +8,8 @@ import type {
   InstancesResponse,
   RegisterRequest,
   RegisterResponse,
-  RemoveCheckRequest,
-  ReportCheckRequest,
   ServicesRequest,
   ServicesResponse,
-  SetMaintenanceRequest,
   UpdateInstanceRequest,
 } from './catalog.js';
 import type { ErrorDetail } from './errors.js';
@@ -261,12 +258,6 @@ export interface StreamOperation {
   readonly getAcl: GetAclRequest | undefined;
   readonly setAcl: SetAclRequest | undefined;
   readonly history: HistoryRequest | undefined;
-  /** Reports a health check of an instance that this session registered. The result is `done`. */
-  readonly reportCheck: ReportCheckRequest | undefined;
-  /** Removes a health check of an instance that this session registered. The result is `done`. */
-  readonly removeCheck: RemoveCheckRequest | undefined;
-  /** Starts or ends the maintenance mode of such an instance. The result is `done`. */
-  readonly setMaintenance: SetMaintenanceRequest | undefined;
   /** Like Sessions.Get, but needs no permission for the stream's own session. */
   readonly getSession: GetSessionRequest | undefined;
   /**
@@ -301,9 +292,6 @@ export interface StreamOperation {
     | 'getAcl'
     | 'setAcl'
     | 'history'
-    | 'reportCheck'
-    | 'removeCheck'
-    | 'setMaintenance'
     | 'getSession';
 }
 

@@ -9,7 +9,7 @@ import type { ChangeAuthor } from './audit-records.js';
 import type { RejectedOutcome } from './command-outcome.js';
 import type { ExpireCheck, HealthCommand, ReviewInstance } from './health-commands.js';
 import type { MemberId, Revision, SessionId, Term } from './id-types.js';
-import type { ExtensionSpec } from './instance-extension.js';
+import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 
 /** An expected version that matches every node version. */
@@ -213,7 +213,7 @@ export interface UpdateInstance extends InstanceRef {
    */
   readonly incarnation: Revision;
   /** If set, replaces the checks and the maintenance mode in the same revision. */
-  readonly extension?: Pick<ExtensionSpec, 'checks' | 'maintenance'> | undefined;
+  readonly extension?: HealthSpec | undefined;
 }
 
 /**

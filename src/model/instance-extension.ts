@@ -67,6 +67,16 @@ export interface ExtensionSpec {
   readonly maintenance?: string;
 }
 
+/** The part of an extension that an update can replace. */
+export type HealthSpec = Pick<ExtensionSpec, 'checks' | 'maintenance'>;
+
+export function toHealthSpec(
+  checks: readonly CheckSpec[],
+  maintenance: string | undefined,
+): HealthSpec {
+  return maintenance === undefined ? { checks } : { checks, maintenance };
+}
+
 /** Selects managed instances. An omitted field matches all. */
 export interface ManagedFilter {
   readonly host?: string;

@@ -105,7 +105,7 @@ export class LiveInstances {
   }
 
   async #recordDisruptions(registration: Registration): Promise<void> {
-    for await (const state of registration.states()) {
+    for await (const { state } of registration.states()) {
       const isExpected = state === 'REGISTERED' || state === 'SUSPENDED' || state === 'CLOSED';
       if (!isExpected) this.disruptions.push(`${registration.id} ${state}`);
     }

@@ -18,6 +18,7 @@ import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import type { ManagedFilter } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { isRejection } from '../../model/registration-errors.js';
 import { getConsulServiceData } from '../../protocols/consul/metadata.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
@@ -29,7 +30,6 @@ import {
   toStamp,
   validateRecord,
 } from './instance-record.js';
-import { isRefusal } from './instance-sync.js';
 import type { Entry, InstanceTable } from './instance-table.js';
 import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
 
@@ -73,10 +73,10 @@ export class ApiInstances implements LocalInstances {
       const entry = await this.#put(record);
       for (const { id } of registration.checks) entry.checks.restartTtl(id);
       const isClusterDown = this.#context.client.state === 'DEGRADED';
-      return { entry, record, previous, attempt: isClusterDown ? undefined : entry.sync.flush() };
+      return { entry, record, previous, attempt: isClusterDown ? undefined : entry.lastWrite };
     });
     const error = await attempt;
-    if (error === undefined || !isRefusal(error)) return;
+    if (error === undefined || !isRejection(error)) return;
     await table.change(async () => {
       if (table.get(key) !== entry || entry.record.incarnation !== record.incarnation) return;
       await (previous === undefined ? table.discard(entry) : table.set(previous));

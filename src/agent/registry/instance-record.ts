@@ -1,6 +1,7 @@
 /** The agent's record of one instance, and the pure functions that change it. */
 import type { InstanceRef } from '../../api/managed-instances.js';
 import { validateSpec } from '../../catalog/registration-spec.js';
+import { planRegister } from '../../client/discovery/catalog-operations.js';
 import { buildInstance } from '../../codec/instance.js';
 import { validateExtensionSpec } from '../../codec/instance-extension.js';
 import { validateProbeTarget } from '../../health/probe-target.js';
@@ -128,8 +129,19 @@ export function validateRecord(record: InstanceRecord, host: string): string | u
   }
   return (
     validateSpec({ ...spec, address: spec.address || PLACEHOLDER_ADDRESS }) ??
-    validateExtensionSpec({ ...toExtensionSpec(extension), host })
+    validateExtensionSpec({ ...toExtensionSpec(extension), host }) ??
+    validateEncoding(spec)
   );
+}
+
+/** Returns an error message if the SDK could not send the instance, for example for its size. */
+function validateEncoding(spec: InstanceSpec): string | undefined {
+  try {
+    planRegister(spec, {});
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
 }
 
 export function matchesFilter({ spec, extension }: InstanceRecord, filter: ManagedFilter): boolean {

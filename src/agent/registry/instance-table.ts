@@ -3,17 +3,18 @@
  * run one at a time, and none of them waits for the cluster.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { DesiredInstance, Registration } from '../../client/index.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import { getMaintenanceReason } from '../../model/extension-changes.js';
 import type { CheckResult } from '../../model/health-check.js';
-import type { Instance } from '../../model/instance.js';
+import { type Instance, pickRegistrationFields } from '../../model/instance.js';
+import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import type { AgentContext } from '../context.js';
 import { InstanceChecks } from './instance-checks.js';
 import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
-import { type DesiredInstance, type InstanceSync, isRefusal } from './instance-sync.js';
 import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
-import type { IdentitySession, Sessions } from './sessions.js';
+import type { IdentitySession, PendingRegistration, Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
 import { type StoredInstance, toStoredInstance } from './stored-instance.js';
 
@@ -30,7 +31,11 @@ export interface InstanceTableDeps {
 export interface Entry {
   record: InstanceRecord;
   readonly session: IdentitySession;
-  readonly sync: InstanceSync;
+  readonly pendingRegistration: PendingRegistration;
+  /** The result of `pendingRegistration`, once it has one. */
+  registration?: Registration | undefined;
+  /** Resolves after the attempt to write the latest change, with its error if it failed. */
+  lastWrite?: Promise<RollcallError | undefined>;
   readonly checks: InstanceChecks;
   /** The last error that was logged, so that retries do not repeat it. */
   loggedError?: string | undefined;
@@ -68,8 +73,9 @@ export class InstanceTable {
     return ++this.#incarnation;
   }
 
-  toInstance({ record, sync }: Entry): Instance {
-    const { host, address = sync.address ?? '' } = this.#deps.context.settings;
+  toInstance({ record, registration }: Entry): Instance {
+    const registeredAddress = registration?.revision ? registration.instance.address : '';
+    const { host, address = registeredAddress } = this.#deps.context.settings;
     return toInstance(record, { host, address, maintenance: this.#hostMaintenance });
   }
 
@@ -115,7 +121,7 @@ export class InstanceTable {
     this.#entries.set(key, entry);
     this.#incarnation = Math.max(this.#incarnation, record.incarnation);
     entry.record = record;
-    entry.sync.update(this.#toDesired(record));
+    this.#write(entry);
     entry.checks.update(record);
     return entry;
   }
@@ -136,7 +142,7 @@ export class InstanceTable {
     if (reason === this.#hostMaintenance) return;
     await this.#deps.hostFiles.write('maintenance', reason);
     this.#hostMaintenance = reason;
-    for (const { sync, record } of this.#entries.values()) sync.update(this.#toDesired(record));
+    for (const entry of this.#entries.values()) this.#write(entry);
   }
 
   /** Records the result of a check. A full disk does not keep it from the cluster. */
@@ -189,21 +195,39 @@ export class InstanceTable {
           `cannot run a health check: ${message}`,
         ),
     });
-    const listener = {
-      onError: (error: RollcallError) => this.#onSyncError(entry, error),
-      onEnded: ({ code, message }: RollcallError) =>
-        this.#end(entry, code === 'DEREGISTERED' ? 'deregistered' : 'replaced', message),
-    };
     const predecessor = this.#removals.get(toKey(record.spec));
-    const sync = session.add(this.#toDesired(record), listener, predecessor);
-    const entry: Entry = { record, session, sync, checks };
+    const pendingRegistration = session.add(record.spec, this.#toDesired(record), predecessor);
+    const entry: Entry = { record, session, pendingRegistration, checks };
+    void this.#watchRegistration(entry);
     return entry;
   }
 
+  /** Hands the entry's record to its registration, which retries until the cluster has it. */
+  #write(entry: Entry): void {
+    const desired = this.#toDesired(entry.record);
+    entry.lastWrite = entry.pendingRegistration
+      .then((registration) => registration?.update(desired))
+      .then(() => undefined, toRollcallError);
+  }
+
+  /** Handles the errors of a registration, and its end if another client causes that. */
+  async #watchRegistration(entry: Entry): Promise<void> {
+    entry.registration = await entry.pendingRegistration;
+    for await (const { state, error } of entry.registration?.states() ?? []) {
+      if (error === undefined) continue;
+      if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
+      else if (state === 'REPLACED') this.#end(entry, 'replaced', error.message);
+      else this.#onRegistrationError(entry, error);
+    }
+  }
+
   /** A session instance has one maintenance mode. That of the instance takes precedence. */
-  #toDesired({ spec: { registeredAt: _, ...spec }, extension }: InstanceRecord): DesiredInstance {
+  #toDesired({ spec, extension }: InstanceRecord): DesiredInstance {
     return {
-      spec: { ...spec, address: spec.address || (this.#deps.context.settings.address ?? '') },
+      ...pickRegistrationFields(spec),
+      port: spec.port,
+      address: spec.address || this.#deps.context.settings.address,
+      zone: spec.zone || undefined,
       checks: extension.health.checks.map(({ id, kind, status, output }) => {
         return { id, kind, status, output };
       }),
@@ -213,12 +237,12 @@ export class InstanceTable {
   }
 
   /** A local client's registration ends when its token is refused. All others are retried. */
-  #onSyncError(entry: Entry, error: RollcallError): void {
+  #onRegistrationError(entry: Entry, error: RollcallError): void {
     const { spec, file, token } = entry.record;
     const isAuthError = error.code === 'UNAUTHENTICATED' || error.code === 'DENIED';
     if (isAuthError && file === undefined && token !== undefined)
       return this.#end(entry, 'denied', error.message);
-    if (!isRefusal(error) || entry.loggedError === error.code) return;
+    if (!isRejection(error) || entry.loggedError === error.code) return;
     entry.loggedError = error.code;
     this.#deps.context.logger.warn(
       { event: 'agent.registration_failed', service: spec.service, id: spec.id, file },
@@ -240,11 +264,11 @@ export class InstanceTable {
     });
   }
 
-  #unregister({ record, session, sync, checks }: Entry): void {
+  #unregister({ record, session, pendingRegistration, checks }: Entry): void {
     const key = toKey(record.spec);
     this.#entries.delete(key);
     checks.stop();
-    const removal = session.remove(sync).then(() => {
+    const removal = session.remove(pendingRegistration).then(() => {
       if (this.#removals.get(key) === removal) this.#removals.delete(key);
       this.#deps.sessions.closeIfUnused(record.token);
     });

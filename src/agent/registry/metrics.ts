@@ -13,7 +13,7 @@ export interface RegistryMetrics {
 
 interface MeasuredInstance {
   readonly record: InstanceRecord;
-  readonly sync: { readonly isSynced: boolean };
+  readonly registration?: { readonly isSynced: boolean } | undefined;
 }
 
 export function createCounters(registry: Registry): RegistryMetrics {
@@ -43,7 +43,7 @@ export function createGauges(
     registers: [registry],
     collect() {
       const instances = getInstances();
-      const synced = instances.filter(({ sync }) => sync.isSynced).length;
+      const synced = instances.filter(({ registration }) => registration?.isSynced).length;
       this.set({ state: 'synced' }, synced);
       this.set({ state: 'pending' }, instances.length - synced);
     },

@@ -1,22 +1,25 @@
 /** The agent's clients and sessions: one for each identity that has registered an instance. */
+
+import type { InstanceRef } from '../../api/managed-instances.js';
 import type { InternalClient } from '../../client/api/internal.js';
-import type { StoredSession } from '../../client/index.js';
-import { equalJitterDelayMs } from '../../lib/backoff.js';
+import type {
+  DesiredInstance,
+  RegisterOptions,
+  Registration,
+  StoredSession,
+} from '../../client/index.js';
+import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { isRollcallError } from '../../model/errors.js';
+import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { formatAgentLabel } from '../../model/session.js';
 import type { AgentContext } from '../context.js';
-import {
-  AUTH_POLL_MS,
-  type DesiredInstance,
-  InstanceSync,
-  type InstanceSyncDeps,
-  isRefusal,
-  RETRY_BACKOFF,
-  toRollcallError,
-} from './instance-sync.js';
 import type { StateFiles } from './state-files.js';
+
+const PRUNE_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };
+
+/** A registration that may still wait for its predecessor. Undefined if it could not be made. */
+export type PendingRegistration = Promise<Registration | undefined>;
 
 export interface SessionFile {
   /** Undefined stands for the agent's own credentials. */
@@ -30,8 +33,8 @@ export class IdentitySession {
   readonly #files: StateFiles<SessionFile>;
   readonly #token: string | undefined;
   readonly #client: InternalClient;
-  readonly #sessionOptions: InstanceSyncDeps['sessionOptions'];
-  readonly #syncs = new Set<InstanceSync>();
+  readonly #sessionOptions: Pick<RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
+  readonly #registrations = new Set<PendingRegistration>();
   readonly #closeController = new AbortController();
   /** True while the session may have instances of an earlier run that no longer exist. */
   #needsPruning: boolean;
@@ -55,33 +58,39 @@ export class IdentitySession {
     };
     const sessionStore = { load: () => current, save };
     this.#client = context.connect({ token, sessionStore, label: formatAgentLabel(host) });
-    if (token !== undefined) void this.#detectRevocation();
   }
 
   /** The agent's own session is always open, so that `rollcall hosts` lists the agent. */
   get isUnused(): boolean {
-    return this.#token !== undefined && this.#syncs.size === 0 && !this.#needsPruning;
+    return this.#token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
   }
 
+  /**
+   * Registers an instance, and retries until it is removed. `predecessor` is the removal of an
+   * earlier instance with the same ID. The instance must have passed `validateRecord`.
+   */
   add(
-    desired: DesiredInstance,
-    listener: Pick<InstanceSyncDeps, 'onError' | 'onEnded'>,
-    predecessor: Promise<void> | undefined,
-  ): InstanceSync {
-    const deps = {
-      ...listener,
-      time: this.#context.time,
-      client: this.#client,
-      sessionOptions: this.#sessionOptions,
-    };
-    const sync = new InstanceSync(deps, desired, predecessor);
-    this.#syncs.add(sync);
-    return sync;
+    { service, id }: InstanceRef,
+    { port, ...desired }: DesiredInstance,
+    predecessor: Promise<void> = Promise.resolve(),
+  ): PendingRegistration {
+    const options = { ...desired, ...this.#sessionOptions, id, retry: 'always' } as const;
+    const registration = predecessor
+      .then(() => this.#client.register(service, port, options))
+      .catch((error: unknown) => {
+        // Only a client that is closed, or a record of an earlier version, can fail here.
+        const fields = { event: 'agent.registration_failed', service, id } as const;
+        const text = `cannot register ${service}/${id}: ${(error as Error).message}`;
+        if (!this.#closeController.signal.aborted) this.#context.logger.error(fields, text);
+        return undefined;
+      });
+    this.#registrations.add(registration);
+    return registration;
   }
 
-  async remove(sync: InstanceSync): Promise<void> {
-    await sync.remove();
-    this.#syncs.delete(sync);
+  async remove(registration: PendingRegistration): Promise<void> {
+    await (await registration)?.close();
+    this.#registrations.delete(registration);
   }
 
   /** Deregisters the instances of an earlier run, once all current ones have been adopted. */
@@ -89,7 +98,7 @@ export class IdentitySession {
     const { signal } = this.#closeController;
     if (!this.#needsPruning && this.#token !== undefined) return;
     for (let attempts = 0; !signal.aborted && !(await this.#tryPrune()); attempts++) {
-      const delayMs = equalJitterDelayMs(RETRY_BACKOFF, attempts, systemRandom);
+      const delayMs = equalJitterDelayMs(PRUNE_BACKOFF, attempts, systemRandom);
       await sleep(this.#context.time, delayMs, signal);
     }
     this.#needsPruning = false;
@@ -98,7 +107,7 @@ export class IdentitySession {
   /** Drains the instances, deregisters them and closes the session. */
   async leave(): Promise<void> {
     this.#closeController.abort();
-    await Promise.all([...this.#syncs].map((sync) => sync.remove({ drain: true })));
+    await Promise.all([...this.#registrations].map(async (pending) => (await pending)?.drain()));
     await this.#client.close();
   }
 
@@ -112,40 +121,25 @@ export class IdentitySession {
   /** Disconnects, and leaves the session and its instances for the next run. */
   async detach(): Promise<void> {
     this.#closeController.abort();
-    // The client goes first, because it would roll back a registration that is aborted.
-    const detached = this.#client.detach();
-    for (const sync of this.#syncs) sync.stop();
-    await detached;
+    await this.#client.detach();
   }
 
   async #tryPrune(): Promise<boolean> {
-    if ([...this.#syncs].some(({ isPending }) => isPending)) return false;
+    const registrations = await Promise.all(this.#registrations);
+    if (registrations.some((registration) => registration && isPending(registration))) return false;
     try {
       await this.#client.pruneResumed(this.#sessionOptions);
       return true;
     } catch (error) {
       // The cluster itself removes the instances of a token that it refuses.
-      return this.#token !== undefined && isRefusal(toRollcallError(error));
+      return this.#token !== undefined && isRejection(toRollcallError(error));
     }
   }
+}
 
-  /**
-   * A member closes the connections of a revoked token. A registration would notice that only after
-   * the session timeout.
-   */
-  async #detectRevocation(): Promise<void> {
-    const { signal } = this.#closeController;
-    for await (const state of this.#client.states()) {
-      for (let isDegraded = state === 'DEGRADED'; isDegraded && !signal.aborted; ) {
-        await this.#client.ready().catch((error) => {
-          if (!isRollcallError(error, 'UNAUTHENTICATED')) return;
-          for (const sync of this.#syncs) sync.reportError(error);
-        });
-        isDegraded = this.#client.state === 'DEGRADED';
-        if (isDegraded) await sleep(this.#context.time, AUTH_POLL_MS, signal);
-      }
-    }
-  }
+/** Returns true until the instance is registered, or the cluster has rejected it. */
+function isPending({ state, revision, error }: Registration): boolean {
+  return state === 'REGISTERING' && revision === 0 && !(error && isRejection(error));
 }
 
 export class Sessions {

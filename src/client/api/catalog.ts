@@ -122,6 +122,39 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    * registered atomically with the instance; report later ones with `Registration.reportCheck`.
    */
   readonly checks?: readonly (CheckUpdate | PeriodicCheck)[] | undefined;
+  /**
+   * If set, `register` does not wait for the cluster. It resolves in state REGISTERING, and the
+   * client retries the first attempt with backoff; see `Registration.ready`. `timeoutMs` then
+   * applies to each attempt. Default: `register` waits for one attempt, and rejects if it fails.
+   *
+   * - `transient`: retries while the cluster is unreachable or the credentials are not accepted.
+   *   Any other error, such as ID_IN_USE or DENIED, ends the registration as FAILED.
+   * - `always`: retries after every error, so the registration never becomes FAILED.
+   */
+  readonly retry?: 'transient' | 'always' | undefined;
+}
+
+/** The argument of `Registration.update`. Omitted fields get the same defaults as in `register`. */
+export interface DesiredInstance extends InstanceTarget {
+  /**
+   * The results of all health checks, at most 16. Default: the checks stay as they are. Omit it if
+   * the instance has periodic checks, which report only changes of their status.
+   */
+  readonly checks?: readonly CheckUpdate[] | undefined;
+  /** The reason for maintenance mode, in at most 1024 bytes. Default: not in maintenance mode. */
+  readonly maintenance?: string | undefined;
+  /**
+   * As in `RegisterOptions`. A change registers the instance again in place.
+   * @internal
+   */
+  readonly protocolData?: ProtocolData | undefined;
+}
+
+/** An item of `Registration.states`. */
+export interface RegistrationStatus {
+  readonly state: RegistrationState;
+  /** `Registration.error`, or `Registration.reason` if the state is final. */
+  readonly error: RollcallError | undefined;
 }
 
 /** A partial update of an instance. Omitted fields are unchanged. */
@@ -137,19 +170,48 @@ export interface Registration extends AsyncDisposable {
    * registers under a different generated ID.
    */
   readonly id: string;
+  /** The instance's URL. Until its address is detected, the URL has the address 127.0.0.1. */
   readonly url: string;
   readonly state: RegistrationState;
-  /** The instance as last written to the catalog. */
+  /** The instance as last written to the catalog. Throws NO_INSTANCE until it is registered. */
   readonly instance: Instance;
+  /** The revision of the instance's last known change, or 0 until it is registered. */
   readonly revision: RevisionNumber;
   /** The error that ended the registration, if its state is REPLACED, DEREGISTERED or FAILED. */
   readonly reason: RollcallError | undefined;
-  /** The error that currently prevents re-registration, if any. The client keeps retrying. */
+  /**
+   * The error that currently keeps the client from registering, renewing or updating the instance,
+   * if any. The client keeps retrying. An error that a waiting call receives does not appear here.
+   */
   readonly error: RollcallError | undefined;
+  /**
+   * True if the state is REGISTERED and the catalog has every change.
+   * @internal
+   */
+  readonly isSynced: boolean;
   /** Aborts when the registration ends for any reason. */
   readonly signal: AbortSignal;
-  /** Yields the current registration state, followed by every change. */
-  states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<RegistrationState>;
+  /**
+   * Yields the current state and error, followed by every change of either, and ends after a final
+   * state. A slow consumer gets only the latest item.
+   */
+  states(options?: {
+    readonly signal?: AbortSignal | undefined;
+  }): AsyncIterable<RegistrationStatus>;
+  /**
+   * Resolves once the instance has been registered, which only the `retry` option can leave open.
+   * Rejects with `reason`, or with CLOSED, if the registration ends first.
+   */
+  ready(): Promise<Registration>;
+  /**
+   * Replaces the instance's fields, checks and maintenance mode in one revision, and resolves with
+   * the updated instance. It writes nothing if they are unchanged. `timeoutMs` defaults to 5000.
+   *
+   * Invalid input is rejected with INVALID_ARGUMENT or TOO_LARGE, and changes nothing. After any
+   * other error, even a rejection such as QUOTA_EXCEEDED, the client keeps the desired state and
+   * retries with backoff. While the fields are rejected, it still writes the check results.
+   */
+  update(desired: DesiredInstance, options?: CallOptions): Promise<Instance>;
   /** Updates the given fields of the instance and resolves with the updated instance. */
   set(patch: InstancePatch, options?: CallOptions): Promise<Instance>;
   /**
@@ -165,21 +227,14 @@ export interface Registration extends AsyncDisposable {
    */
   reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
   /**
-   * Like `reportCheck`, but also writes a change of the output alone. It is for a caller that
-   * registers a check before its first result, and itself drops the results that change nothing.
-   *
-   * @internal
-   */
-  setCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
-  /**
    * Removes a check that was reported earlier, and resolves with the updated instance. An unknown
    * ID changes nothing. A periodic check adds itself again with its next result.
    */
   removeCheck(id: string, options?: CallOptions): Promise<Instance>;
   /**
    * Starts maintenance mode, in which the instance is DOWN, or ends it if `reason` is undefined.
-   * Like `setState`, a change that cannot be written in time is kept, and sent with the next
-   * registration or call of this method.
+   * Like `setState`, a change that cannot be written in time is kept, and written when the cluster
+   * is reachable again.
    */
   setMaintenance(reason: string | undefined, options?: CallOptions): Promise<Instance>;
   /**

@@ -120,6 +120,8 @@ export class MemberConnections {
   #flaps = 0;
   #notBeforeMs = 0;
   lastError: RollcallError | undefined;
+  /** The last connection error while no member is reachable, or undefined while one is. */
+  readonly disconnectError = new ObservableValue<RollcallError | undefined>(undefined);
 
   constructor(options: MemberConnectionsOptions) {
     this.#options = options;
@@ -140,11 +142,6 @@ export class MemberConnections {
    */
   onceClusterVerified(listener: (error: RollcallError | undefined) => void): void {
     this.#clusterCheckListeners.push(listener);
-  }
-
-  /** The last connection error while no member is reachable, or undefined while one is. */
-  get disconnectError(): RollcallError | undefined {
-    return this.state.value === 'READY' ? undefined : this.lastError;
   }
 
   /** True if every endpoint has been tried and none is responding. */
@@ -251,6 +248,7 @@ export class MemberConnections {
     link.firstResponseAtMs = nowMs;
     endpoints.recordSuccess(endpoint);
     const isReconnect = this.state.value === 'DEGRADED';
+    this.disconnectError.set(undefined);
     this.state.set('READY');
     const fields = { event: 'connection.ready', endpoint, isReconnect };
     log.info(fields, isReconnect ? 'reconnected' : 'connected');
@@ -268,7 +266,7 @@ export class MemberConnections {
     const { endpoint } = channel;
     const nowMs = this.#options.time.nowMs();
     this.#promoteCandidate();
-    this.lastError = link.rejection ?? error;
+    this.#recordError(link.rejection ?? error);
     if (link.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
     this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
     this.#countFlap(link, nowMs);
@@ -278,6 +276,11 @@ export class MemberConnections {
       this.#options.log.warn(fields, `connection lost: ${messageWithoutCode(error)}`);
     } else this.#options.log.debug(fields, `connection failed: ${messageWithoutCode(error)}`);
     this.#release(channel);
+  }
+
+  #recordError(error: RollcallError): void {
+    this.lastError = error;
+    this.disconnectError.set(error);
   }
 
   #promoteCandidate(): void {
@@ -444,7 +447,7 @@ export class MemberConnections {
     const nowMs = time.nowMs();
     this.#closeCandidate();
     endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
-    if (this.state.value !== 'READY') this.lastError = error;
+    if (this.state.value !== 'READY') this.#recordError(error);
     if (isReached)
       this.#candidateNotBeforeMs =
         nowMs + equalJitterDelayMs(CANDIDATE_BACKOFF, this.#failedCandidates++, random);

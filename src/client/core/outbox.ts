@@ -534,9 +534,8 @@ function mustRetain({ isDone, message }: Operation): boolean {
 }
 
 function refersToRevision(message: OperationMessage): boolean {
-  const { updateInstance, reportCheck, removeCheck, setMaintenance, deregister, transact } =
-    message;
-  if ((updateInstance ?? reportCheck ?? removeCheck ?? setMaintenance) !== undefined) return true;
+  const { updateInstance, deregister, transact } = message;
+  if (updateInstance !== undefined) return true;
   if ((deregister?.incarnation ?? 0) > 0) return true;
   const guards = transact?.guards ?? [];
   return guards.some(({ createRevision, modifyRevision, childrenRevision, owner }) =>

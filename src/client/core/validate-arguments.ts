@@ -271,7 +271,15 @@ const OPTIONS_BY_CALL = {
     protocolData: true,
     maintenance: true,
     checks: true,
+    retry: true,
   } satisfies OptionSchemaFor<api.RegisterOptions>,
+  'desired instance': {
+    ...REGISTRATION_FIELD_SCHEMA,
+    port: true,
+    checks: true,
+    maintenance: true,
+    protocolData: true,
+  } satisfies OptionSchemaFor<api.DesiredInstance>,
   pruneResumed: {
     ...CALL_OPTIONS,
     sessionTimeoutMs: true,

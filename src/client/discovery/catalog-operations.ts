@@ -43,61 +43,38 @@ export interface RegisterResult {
   readonly revision: number;
 }
 
+type RegisterParams = Pick<Outgoing<wire.RegisterRequest>, 'takeover' | 'static' | 'protocolData'>;
+
+interface InstanceHealthParams {
+  readonly checks?: readonly CheckReport[];
+  readonly maintenance?: string | undefined;
+}
+
 export function planRegister(
   spec: InstanceSpec,
-  options: Pick<Outgoing<wire.RegisterRequest>, 'takeover' | 'static' | 'protocolData'>,
-  checks: readonly CheckReport[] = [],
+  params: RegisterParams & InstanceHealthParams,
 ): OperationPlan<RegisterResult> {
-  const body = { register: { ...toRegisterRequest(spec), ...options, checks } };
-  return createPlan({
-    body,
-    isWrite: true,
-    bytes: estimateBytes(spec) + estimateBytes(checks) + (options.protocolData?.json?.length ?? 0),
-    parseResponse: parseRegisterResponse,
-  });
+  const body = { register: { ...toRegisterRequest(spec), ...params } };
+  const bytes = estimateBytes(body);
+  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRegisterResponse });
 }
 
 /**
- * Builds the request that updates a registered instance. The result's `drainWaitMs` is how long it
- * takes to notify all clients that the instance is draining, or 0 if it is not draining.
+ * Builds the request that replaces the fields, checks and maintenance mode of an instance. The
+ * result's `drainWaitMs` is how long it takes to notify all clients that the instance is draining,
+ * or 0 if it is not draining.
  */
-export function planUpdate(spec: InstanceSpec, incarnation: number) {
-  const body = { updateInstance: { instance: toRegisterRequest(spec), incarnation } };
+export function planUpdate(
+  spec: InstanceSpec,
+  { checks, maintenance }: InstanceHealthParams,
+  incarnation: number,
+) {
+  const instance = { ...toRegisterRequest(spec), checks, maintenance };
+  const body = { updateInstance: { instance, incarnation } };
   const parseResponse = (response: OperationResponse) => {
     return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
   };
-  return createPlan({ body, isWrite: true, bytes: estimateBytes(spec), parseResponse });
-}
-
-/** Builds the request that reports a health check. Its result is the revision of the write. */
-export function planReportCheck(
-  { service, id, incarnation }: Instance,
-  check: CheckReport,
-): OperationPlan<number> {
-  const body = { reportCheck: { service, id, incarnation, check } };
-  const bytes = estimateBytes(body);
-  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
-}
-
-/** Builds the request that removes a health check. Its result is the revision of the write. */
-export function planRemoveCheck(
-  { service, id, incarnation }: Instance,
-  checkId: string,
-): OperationPlan<number> {
-  const body = { removeCheck: { service, id, incarnation, checkId } };
-  const bytes = estimateBytes(body);
-  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
-}
-
-/** Builds the request that starts or ends maintenance mode. Its result is the write's revision. */
-export function planSetMaintenance(
-  { service, id, incarnation }: Instance,
-  reason: string | undefined,
-): OperationPlan<number> {
-  const enabled = reason !== undefined;
-  const body = { setMaintenance: { service, id, incarnation, enabled, reason: reason ?? '' } };
-  const bytes = estimateBytes(body);
-  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRevision });
+  return createPlan({ body, isWrite: true, bytes: estimateBytes(body), parseResponse });
 }
 
 /** Builds the request that reads an instance's node with its override, health and protocol data. */

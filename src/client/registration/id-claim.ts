@@ -1,35 +1,22 @@
 /**
- * Claims an instance ID in the catalog: holds the desired instance spec, sends the register
- * request, and rolls it back if necessary. A cancelled registration must be rolled back explicitly,
- * because its session may stay alive for other registrations.
+ * Claims an instance ID in the catalog: chooses the ID, sends the register request, and rolls it
+ * back if necessary. A cancelled registration must be rolled back explicitly, because its session
+ * may stay alive for other registrations.
  */
 
 import { nextCandidateId } from '../../catalog/registration-spec.js';
-import { type CheckInput, parseChecks, ReportedChecks } from '../../catalog/reported-checks.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { validateInstanceUrl } from '../../codec/instance-address.js';
-import type { Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { CheckReport } from '../../model/health-check.js';
 import type { InstanceSpec } from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
-import { TEXT_BYTES_MAX } from '../../model/limits.js';
 import type { Connection } from '../core/connection.js';
-import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { TransactionBuilder } from '../core/node-operations.js';
 import { planGet } from '../core/operation.js';
-import {
-  check,
-  checkOptions,
-  checkRequest,
-  checkState,
-  checkText,
-} from '../core/validate-arguments.js';
-import { LINEARIZABLE, planDeregister, planUpdate } from '../discovery/catalog-operations.js';
-import type { CallOptions, InstancePatch } from '../types.js';
-import { adoptInstance, type DesiredInstance, registerInstance } from './instance-writes.js';
-import type { WatchedRegisterResult } from './node-watch.js';
+import { LINEARIZABLE, planDeregister, planRegister } from '../discovery/catalog-operations.js';
+import type { CallOptions } from '../types.js';
+import type { DesiredState } from './desired-state.js';
+import { adoptInstance, type InstanceWrite } from './instance-writes.js';
+import { type WatchedRegisterResult, withNodeWatch } from './node-watch.js';
 import type { GetCallOptions, ResumableSession } from './resumable-session.js';
 
 /**
@@ -37,84 +24,55 @@ import type { GetCallOptions, ResumableSession } from './resumable-session.js';
  * session expires.
  */
 export const DEREGISTER_TIMEOUT_MS = 1_500;
-/** Error codes after which a registration is retried instead of abandoned. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set([
-  'TIMEOUT',
-  'SESSION_EXPIRED',
-  'CLOSED',
-  'MOVED',
-  // The cluster was or is being replaced, and the instance must register with the new one too.
-  'WRONG_CLUSTER',
-  // Tokens and certificates expire and are renewed while the server is running.
-  'UNAUTHENTICATED',
-]);
-/** Error codes that an update can get when its registration was lost along with its session. */
-export const LOST_REGISTRATION_CODES: ReadonlySet<string> = new Set([
-  ...TRANSIENT_CODES,
-  'REPLACED',
-  'NO_NODE',
-]);
-
-export function isTransient({ code, retryable }: RollcallError): boolean {
-  return retryable || TRANSIENT_CODES.has(code);
-}
 
 export interface ClaimOptions {
+  readonly service: string;
+  readonly id: string;
+  /** Registration time, in Unix milliseconds. */
+  readonly registeredAt: number;
   readonly takeover: boolean;
   readonly static: boolean;
-  readonly protocolData?: ProtocolData | undefined;
-  /** The first results of the instance's health checks. */
-  readonly checks: readonly CheckReport[];
-  /** The reason for maintenance mode, if the instance starts in it. */
-  readonly maintenance?: string | undefined;
-}
-
-interface ClaimDeps {
-  readonly time: Time;
-  /** Aborts when the registration ends. */
-  readonly closeSignal: AbortSignal;
-  /** Generated instance IDs, in the order in which they are tried. */
-  readonly ids?: readonly string[] | undefined;
+  /** Returns the IDs to try in order, starting with `id`. Unset if the caller specified the ID. */
+  readonly generateIds?: ((spec: InstanceSpec) => readonly string[]) | undefined;
+  /** Set if the session may have inherited the instance from an earlier process. */
   readonly resumableSession?: ResumableSession | undefined;
-}
-
-/** A maintenance setting. Each change creates a new object, so they are compared by identity. */
-interface MaintenanceMode {
-  readonly reason: string | undefined;
 }
 
 export class IdClaim {
   readonly options: ClaimOptions;
-  readonly #deps: ClaimDeps;
-  readonly #ids: readonly string[];
-  /** The desired instance spec. */
-  spec: InstanceSpec;
-  /** The spec that was last written to the catalog. */
-  writtenSpec: InstanceSpec | undefined;
-  readonly checks: ReportedChecks;
-  maintenance: MaintenanceMode;
-  writtenMaintenance: MaintenanceMode | undefined;
+  id: string;
+  #registeredAt: number;
+  /** The IDs to try. They depend on the address, so the first attempt generates them. */
+  #ids: readonly string[] | undefined;
+  /** The spec of the last register request. */
+  #sentSpec: InstanceSpec | undefined;
   /** True if a register request was sent and its outcome is unknown. */
   mayBeRegistered = false;
   /** True if an ended registration of the same ID and session has left its rollback to this one. */
   hasInheritedRollback = false;
 
-  constructor(deps: ClaimDeps, spec: InstanceSpec, options: ClaimOptions) {
-    this.#deps = deps;
-    this.#ids = deps.ids ?? [spec.id];
-    this.spec = spec;
+  constructor(options: ClaimOptions) {
     this.options = options;
-    this.checks = new ReportedChecks(options.checks);
-    this.maintenance = { reason: options.maintenance };
+    this.id = options.id;
+    this.#registeredAt = options.registeredAt;
   }
 
   /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
   get alternativeIdCount(): number {
-    return this.#ids.length - 1;
+    return (this.#ids?.length ?? 1) - 1;
   }
 
   takeNextId(): void {
-    this.spec = { ...this.spec, id: nextCandidateId(this.spec.id, this.#ids) };
+    this.id = nextCandidateId(this.id, this.#ids!);
+  }
+
+  toWrite({ fields, ...health }: DesiredState, address: string): InstanceWrite {
+    const identity = {
+      service: this.options.service,
+      id: this.id,
+      registeredAt: this.#registeredAt,
+    };
+    return { ...health, spec: { ...fields, ...identity, address } };
   }
 
   /**
@@ -123,20 +81,21 @@ export class IdClaim {
    */
   async register(
     connection: Connection,
-    { timeoutMs, signal }: CallOptions,
+    write: InstanceWrite,
+    getOptions: GetCallOptions,
   ): Promise<WatchedRegisterResult> {
-    const { time } = this.#deps;
-    const deadline =
-      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
+    this.#ids ??= this.options.generateIds?.(write.spec);
     for (let remainingIds = this.alternativeIdCount; ; remainingIds--) {
+      const spec = { ...write.spec, id: this.id };
       try {
-        return await this.#registerOnce(connection, {
-          timeoutMs: deadline?.nextTimeoutMs(),
-          signal,
-        });
+        const result = await this.#adoptOrRegister(connection, { ...write, spec }, getOptions);
+        this.mayBeRegistered = false;
+        // An adopted instance keeps its registration time.
+        this.#registeredAt = result.instance.registeredAt;
+        return result;
       } catch (error) {
         if (!isRollcallError(error, 'ID_IN_USE')) throw error;
-        if (remainingIds === 0) throw await withHolderDetails(connection, this.spec, error);
+        if (remainingIds === 0) throw await withHolderDetails(connection, spec, error);
         this.takeNextId();
       }
     }
@@ -155,52 +114,49 @@ export class IdClaim {
       otherClaim.hasInheritedRollback = true;
       return;
     }
-    const rollBackFn = this.options.static ? rollBackStatic : rollBackEphemeral;
-    await rollBackFn(connection, this.spec).catch(() => undefined);
-  }
-
-  async #registerOnce(
-    connection: Connection,
-    { timeoutMs, signal }: CallOptions,
-  ): Promise<WatchedRegisterResult> {
-    const { time, closeSignal } = this.#deps;
-    const { spec, maintenance, options } = this;
-    const checks = this.checks.all;
-    const desired = { spec, checks, maintenance: maintenance.reason, options };
-    const shared =
-      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
-    const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
-    const registerResult = await withDeadline(deadlineOptions, (deadline) =>
-      this.#write(connection, desired, () => ({
-        timeoutMs: shared?.nextTimeoutMs(),
-        signal: deadline,
-      })),
-    );
-    this.mayBeRegistered = false;
-    // An adopted instance keeps its registration time.
-    const { registeredAt } = registerResult.instance;
-    const isSpecUnchanged = this.spec === spec;
-    if (registeredAt !== spec.registeredAt) this.spec = { ...this.spec, registeredAt };
-    this.writtenSpec = isSpecUnchanged ? this.spec : spec;
-    this.writtenMaintenance = maintenance;
-    this.checks.markWritten(checks);
-    return registerResult;
+    const rollback = this.options.static
+      ? rollBackStatic(connection, this.#sentSpec!)
+      : rollBackEphemeral(connection, instancePath(this.options.service, this.id));
+    await rollback.catch(() => undefined);
   }
 
   /** Adopts the instance if the session has inherited it, and registers it otherwise. */
-  async #write(
+  async #adoptOrRegister(
     connection: Connection,
-    desired: DesiredInstance,
+    write: InstanceWrite,
     getOptions: GetCallOptions,
   ): Promise<WatchedRegisterResult> {
-    const { resumableSession } = this.#deps;
-    const path = instancePath(desired.spec.service, desired.spec.id);
+    const { resumableSession } = this.options;
+    const path = instancePath(write.spec.service, write.spec.id);
     const inherited = resumableSession && (await resumableSession.prepare(connection, getOptions));
-    const writer = { connection, getOptions };
-    const adopted = inherited?.has(path) ? await adoptInstance(writer, desired) : undefined;
-    const result = adopted ?? (await registerInstance(writer, desired, this));
+    const adopted = inherited?.has(path)
+      ? await adoptInstance(connection, write, getOptions)
+      : undefined;
+    const result = adopted ?? (await this.#sendRegister(connection, write, getOptions()));
     inherited?.delete(path);
     return result;
+  }
+
+  /** Sends the register request, and records whether a failure needs a rollback. */
+  async #sendRegister(
+    connection: Connection,
+    { spec, ...extension }: InstanceWrite,
+    options: CallOptions,
+  ): Promise<WatchedRegisterResult> {
+    const { takeover, static: isStatic } = this.options;
+    const plan = planRegister(spec, { ...extension, takeover, static: isStatic });
+    const previous = { mayBeRegistered: this.mayBeRegistered, spec: this.#sentSpec };
+    this.mayBeRegistered = true;
+    this.#sentSpec = spec;
+    try {
+      return await connection.call(withNodeWatch(plan, connection.watches), options);
+    } catch (error) {
+      if (isRollcallError(error) && error.outcome === 'not-applied') {
+        this.mayBeRegistered = previous.mayBeRegistered;
+        this.#sentSpec = previous.spec;
+      }
+      throw error;
+    }
   }
 }
 
@@ -226,11 +182,7 @@ async function withHolderDetails(
 }
 
 /** Deletes the instance's node if this connection's session owns it. */
-async function rollBackEphemeral(
-  connection: Connection,
-  { service, id }: InstanceSpec,
-): Promise<void> {
-  const path = instancePath(service, id);
+async function rollBackEphemeral(connection: Connection, path: string): Promise<void> {
   // The session may still be opening. Its ID is known by the time that this write is sent.
   const guard = {
     path,
@@ -275,70 +227,4 @@ function isSameRegistration(
   return (
     instance.address === address && instance.port === port && instance.registeredAt === registeredAt
   );
-}
-
-const IMMUTABLE_FIELDS = ['service', 'id', 'registeredAt'] as const;
-
-/** Returns the spec with a validated patch applied. The identifying fields cannot be changed. */
-export function applyPatch(spec: InstanceSpec, patch: InstancePatch): InstanceSpec {
-  check(
-    'patch',
-    typeof patch === 'object' && patch !== null,
-    'an object with the fields to change',
-  );
-  for (const field of IMMUTABLE_FIELDS)
-    check(`patch.${field}`, !(field in patch), 'omitted, because it cannot be changed');
-  checkState(patch.state);
-  const definedEntries = Object.entries(patch).filter(([, value]) => value !== undefined);
-  const patchedSpec: InstanceSpec = { ...spec, ...Object.fromEntries(definedEntries) };
-  checkSpec(patchedSpec);
-  // Reject a spec that cannot be sent now, because it would make the next re-registration fail.
-  planUpdate(patchedSpec, 0);
-  return patchedSpec;
-}
-
-/**
- * Validates the address fields of a spec. Non-string values are left to the general request
- * validation.
- */
-export function checkSpec(spec: InstanceSpec): void {
-  const { address, protocol, basePath } = spec;
-  const areAllStrings = [address, protocol, basePath].every((field) => typeof field === 'string');
-  if (areAllStrings) checkRequest(validateInstanceUrl(spec));
-}
-
-/** Validates the results in the `checks` option of a registration. */
-export function parseChecksOption(inputs: readonly CheckInput[]): readonly CheckReport[] {
-  for (const input of inputs) checkCheckFields(input);
-  const checks = parseChecks(inputs);
-  if (checks instanceof RollcallError) throw checks;
-  return checks;
-}
-
-/** Throws unless a check result is an object without unknown fields. */
-export function checkCheckFields(input: CheckInput): void {
-  check('check', typeof input === 'object' && input !== null, 'an object with an id and a status');
-  checkOptions('health check', input);
-}
-
-/** Rejects a reason that cannot be sent, because it would make the next re-registration fail. */
-export function checkMaintenanceReason(reason: string | undefined): void {
-  if (reason === undefined) return;
-  checkText('maintenance reason', reason);
-  const fitsLimit = Buffer.byteLength(reason) <= TEXT_BYTES_MAX;
-  check('maintenance reason', fitsLimit, `a string of at most ${TEXT_BYTES_MAX} bytes`);
-}
-
-/** Reverts a rejected patch, except for fields that later patches have changed again. */
-export function revertPatch(
-  spec: InstanceSpec,
-  patch: InstancePatch,
-  previousSpec: InstanceSpec,
-): InstanceSpec {
-  const fields = Object.keys(patch) as (keyof InstancePatch)[];
-  const fieldsToRevert = fields.filter((field) => spec[field] === patch[field]);
-  return {
-    ...spec,
-    ...Object.fromEntries(fieldsToRevert.map((field) => [field, previousSpec[field]])),
-  };
 }

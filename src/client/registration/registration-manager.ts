@@ -14,6 +14,7 @@ import {
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../model/limits.js';
 import { splitChecks } from '../../model/periodic-check.js';
+import { isRejection } from '../../model/registration-errors.js';
 import type { PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
@@ -32,9 +33,10 @@ import {
   type FetchClusterAddresses,
 } from './address/address-detector.js';
 import type { HostNetwork } from './address/host-network.js';
-import { checkMaintenanceReason, parseChecksOption } from './id-claim.js';
+import { checkMaintenanceReason, parseCheckResults } from './desired-state.js';
+import type { ClaimOptions } from './id-claim.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
-import { type ResolvedTarget, resolveTarget } from './resolve-target.js';
+import { generateIds, type ResolvedTarget, resolveTarget } from './resolve-target.js';
 import { ResumableSession } from './resumable-session.js';
 
 export interface RegistrationsDeps {
@@ -44,6 +46,7 @@ export interface RegistrationsDeps {
   readonly log: api.ClientLogger;
   readonly zone: string | undefined;
   readonly clientState: ObservableValue<api.ClientState>;
+  readonly disconnectError: ObservableValue<RollcallError | undefined>;
   readonly fetchCluster: FetchClusterAddresses;
   /** The client's own connection, used for static instances, which belong to no session. */
   readonly connection: Connection;
@@ -91,7 +94,7 @@ export class Registrations {
     checkOpen(options.signal);
     checkRegistration(service, options);
     const { periodic, others } = splitChecks<api.CheckUpdate>(options.checks ?? []);
-    const checks = parseChecksOption(others);
+    const checks = parseCheckResults(others);
     // An adopted instance would be STARTING again until its periodic checks have passed.
     const canRunChecks = periodic.length === 0 || this.#resumableSession === undefined;
     check('checks', canRunChecks, 'results, not periodic checks, in a client with a sessionStore');
@@ -100,29 +103,29 @@ export class Registrations {
     const { timeoutMs } = options;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
-    const targetOptions = { service, options, registeredAt: time.wallMs(), zone, closeSignal };
-    const target = await resolveTarget(targetArgument, {
-      ...targetOptions,
-      addressDetector: this.#addressDetector,
-    });
+    const target = await resolveTarget(targetArgument, { options, zone, closeSignal });
     checkOpen(options.signal);
-    const claimOptions = {
-      takeover: options.takeover === true,
-      static: options.static === true,
-      protocolData: options.protocolData,
-      checks,
-      maintenance: options.maintenance,
-    };
-    const registrationDeps = this.#createRegistrationDeps(options, target);
     // An instance that would be UP has to pass its periodic checks first.
-    const isStarting = startChecks !== undefined && target.spec.state === 'UP';
-    const spec = isStarting ? { ...target.spec, state: 'STARTING' as const } : target.spec;
-    const registration = new ServiceRegistration(registrationDeps, spec, claimOptions);
+    const isStarting = startChecks !== undefined && target.fields.state === 'UP';
+    const fields = isStarting ? { ...target.fields, state: 'STARTING' as const } : target.fields;
+    const { maintenance, protocolData, retry, advertise, signal } = options;
+    const registration = new ServiceRegistration(
+      this.#createRegistrationDeps(options, target),
+      { fields, checks, maintenance, protocolData },
+      this.#createClaimOptions(service, options, target),
+    );
     this.#registrations.add(registration);
-    await registration.start({ ...options, timeoutMs: deadline?.nextTimeoutMs() });
-    startChecks?.(registration, target, { advertise: options.advertise, log: this.#deps.log });
-    if (target.detectedAddress === undefined)
-      void this.#warnIfLoopback(registration, target.spec.address);
+    const onRegistered = (): void => {
+      startChecks?.(registration, target, { advertise, log: this.#deps.log });
+      if (fields.address !== '') void this.#warnIfLoopback(registration, fields.address);
+    };
+    if (retry === undefined) {
+      await registration.start({ signal, timeoutMs: deadline?.nextTimeoutMs() });
+      onRegistered();
+    } else {
+      // A failure is reported by the registration's state and by `ready`.
+      registration.start({ retry, timeoutMs }).then(onRegistered, () => undefined);
+    }
     if (target.server !== undefined) await this.#bindToServer(registration, target.server, options);
     return registration;
   }
@@ -188,7 +191,12 @@ export class Registrations {
         ? undefined
         : createSharedDeadline(timeoutMs, () => this.#deps.time.nowMs());
     const getOptions = () => ({ timeoutMs: deadline?.nextTimeoutMs(), signal });
-    await session.prune(connection, () => this.#registrations, getOptions);
+    // An instance whose adoption the cluster keeps rejecting would stay in an outdated state.
+    const getRegistered = () =>
+      [...this.#registrations].filter(
+        ({ revision, error }) => revision > 0 || error === undefined || !isRejection(error),
+      );
+    await session.prune(connection, getRegistered, getOptions);
   }
 
   /** Closes the remaining registration sessions. */
@@ -210,11 +218,28 @@ export class Registrations {
     this.#deps.log.warn({ service, id, address, member }, text);
   }
 
+  #createClaimOptions(
+    service: string,
+    { id, takeover, static: isStatic }: api.RegisterOptions,
+    { fields }: ResolvedTarget,
+  ): ClaimOptions {
+    return {
+      service,
+      id: id ?? generateIds(fields)[0]!,
+      generateIds: id === undefined ? generateIds : undefined,
+      registeredAt: this.#deps.time.wallMs(),
+      takeover: takeover === true,
+      static: isStatic === true,
+      resumableSession: isStatic === true ? undefined : this.#resumableSession,
+    };
+  }
+
   #createRegistrationDeps(
     options: api.RegisterOptions,
-    { detectedAddress, boundAddress, ids }: ResolvedTarget,
+    { fields, defaults, server, boundAddress }: ResolvedTarget,
   ): RegistrationDeps {
-    const { time, random, log, clientState, connection: clientConnection } = this.#deps;
+    const { time, random, log, clientState, disconnectError } = this.#deps;
+    const clientConnection = this.#deps.connection;
     const { sessionTimeoutMs: timeoutMs = SESSION_TIMEOUT_MS_DEFAULT } = options;
     const { graceMs = SESSION_GRACE_MS_DEFAULT, static: isStatic } = options;
     const addressDeps = {
@@ -222,21 +247,21 @@ export class Registrations {
       time,
       log,
       clientState,
-      boundAddress,
+      // An explicit address says nothing about the listener if an update drops it later.
+      boundAddress: server === undefined && fields.address !== '' ? undefined : boundAddress,
     };
     return {
       time,
       random,
       log,
-      ids,
-      resumableSession: isStatic === true ? undefined : this.#resumableSession,
-      detectedAddress: detectedAddress && new DetectedAddress(addressDeps, detectedAddress),
+      defaults,
+      disconnectError,
+      detectedAddress: new DetectedAddress(addressDeps),
       acquireConnection: () =>
         isStatic === true ? clientConnection : this.#pool.acquire(timeoutMs, graceMs),
       releaseConnection: async (connection) => {
         if (connection !== clientConnection) await this.#pool.release(connection);
       },
-      isDisconnected: () => clientState.value !== 'READY',
       registrations: this.#registrations,
       onEnded: (registration) => {
         this.#registrations.delete(registration);
@@ -253,6 +278,8 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   if (options.id !== undefined) checkName('option id', options.id);
   checkTimeouts(options);
   checkMaintenanceReason(options.maintenance);
+  const isRetryValid = [undefined, 'transient', 'always'].includes(options.retry);
+  check('option retry', isRetryValid, '"transient" or "always"');
   check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
 }
 

@@ -1,54 +1,51 @@
 /**
- * Keeps one instance registered, by reconciling toward its desired state. After a lost session it
- * opens a new one and re-registers. A takeover or removal by another client is reported and final.
- * An update that cannot be written in time stays part of the desired state, and its
- * caller gets outcome `unknown`. A rejected update is reverted.
+ * Keeps one instance registered, by reconciling toward its desired state. One loop makes the first
+ * registration, the updates, and the re-registrations after a lost session. A takeover or removal
+ * by another client is reported and final.
+ *
+ * Invariant: at most one attempt is in progress, and it carries the whole desired state as it is
+ * when the attempt starts. A failed attempt is never resent (guarantee C8).
  */
+import { isDeepStrictEqual } from 'node:util';
 import { instanceUrl } from '../../codec/instance.js';
-import { backoffDelayMs, registrationBackoff } from '../../lib/backoff.js';
+import { backoffDelayMs, equalJitterDelayMs, registrationBackoff } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { HealthCheck } from '../../model/health-check.js';
-import type { Instance, InstanceSpec, InstanceState } from '../../model/instance.js';
-import { DRAIN_WAIT_MS_MIN } from '../../model/limits.js';
+import type { Instance, InstanceState } from '../../model/instance.js';
+import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
+import { isTransient, toRollcallError } from '../../model/registration-errors.js';
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
-import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operation.js';
+import { clientClosedError, ignoreErrorCodes } from '../core/operation.js';
 import { checkNonNegativeInteger, checkOptions, checkText } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import {
   planDeregister,
-  planRemoveCheck,
-  planReportCheck,
-  planSetMaintenance,
   planUpdate,
   type RegisterResult,
 } from '../discovery/catalog-operations.js';
 import type * as api from '../types.js';
 import type { DetectedAddress } from './address/address-detector.js';
 import {
-  applyPatch,
-  type ClaimOptions,
-  checkCheckFields,
   checkMaintenanceReason,
-  DEREGISTER_TIMEOUT_MS,
-  IdClaim,
-  isTransient,
-  LOST_REGISTRATION_CODES,
-  revertPatch,
-} from './id-claim.js';
-import { rebuildInstance, withMaintenanceReason } from './instance-writes.js';
-import {
-  type InstanceNodeListener,
-  InstanceNodeWatch,
-  type WatchedRegisterResult,
-} from './node-watch.js';
-import type { ResumableSession } from './resumable-session.js';
+  type DesiredState,
+  type FieldDefaults,
+  PLACEHOLDER_ADDRESS,
+  parseDesiredInstance,
+  toHealthFallback,
+  withCheckResult,
+  withPatch,
+} from './desired-state.js';
+import { type ClaimOptions, DEREGISTER_TIMEOUT_MS, IdClaim } from './id-claim.js';
+import { type InstanceWrite, rebuildInstance } from './instance-writes.js';
+import { type InstanceNodeListener, InstanceNodeWatch } from './node-watch.js';
+import { type Attempt, type Change, PendingChanges } from './pending-changes.js';
+import type { GetCallOptions } from './resumable-session.js';
 
 export interface RegistrationDeps {
   readonly time: Time;
@@ -59,85 +56,92 @@ export interface RegistrationDeps {
   onEnded(registration: ServiceRegistration): void;
   /** All registrations of the client. */
   readonly registrations: Iterable<ServiceRegistration>;
-  /** Returns true if no member is currently reachable. */
-  isDisconnected(): boolean;
+  /** The last connection error while no member is reachable. */
+  readonly disconnectError: ObservableValue<RollcallError | undefined>;
   readonly log: api.ClientLogger;
-  /**
-   * Generated instance IDs to try in order. If this is unset or has one entry, the caller specified
-   * the ID.
-   */
-  readonly ids?: readonly string[] | undefined;
-  /** The auto-detected address, or undefined if the caller specified the address. */
-  readonly detectedAddress?: DetectedAddress | undefined;
-  /** Set if the session may have inherited the instance from an earlier process. */
-  readonly resumableSession?: ResumableSession | undefined;
+  readonly defaults: FieldDefaults;
+  /** Supplies the address while the desired state has none. */
+  readonly detectedAddress: DetectedAddress;
 }
 
-/** Default timeout of an update, including any wait for re-registration. */
-const UPDATE_TIMEOUT_MS_DEFAULT = 5_000;
-/** Delay before the desired state is written again after a failure. */
-const RECONCILE_DELAY_MS = 200;
+/** The options of the attempts that are made until the instance has been registered. */
+type StartOptions = Pick<api.RegisterOptions, 'retry' | 'timeoutMs' | 'signal'>;
 type FinalState = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
-/** Writes one part of the desired state, unless the catalog has it already. */
-type Writer = (instance: Instance, getOptions: () => api.CallOptions) => Promise<Instance>;
 
 export class ServiceRegistration implements api.Registration {
   readonly service: string;
   readonly #deps: RegistrationDeps;
-  readonly #states = new ObservableValue<api.RegistrationState>('REGISTERING');
+  readonly #status = new ObservableValue<api.RegistrationStatus>({
+    state: 'REGISTERING',
+    error: undefined,
+  });
   readonly #endSignal = new EndSignal();
   readonly #claim: IdClaim;
+  readonly #changes: PendingChanges;
   readonly #authErrors: AuthErrorTracker;
-  #detectedAddress: DetectedAddress | undefined;
-  #connection: Connection;
+  readonly #ready: Promise<this>;
+  #settleReady!: (error?: RollcallError) => void;
+  #startOptions: StartOptions = {};
+  /** Acquired just before the first register request, which can then open the session too. */
+  #connection: Connection | undefined;
   #registered: RegisterResult | undefined;
   /** Epoch of the cluster that the instance is registered in. */
   #clusterEpoch = '';
+  /** The last state that the cluster confirmed. Undefined while the instance has to register. */
+  #written: DesiredState | undefined;
+  /** True if the catalog may differ from `#written`: after an unknown outcome, or a new address. */
+  #mustWrite = false;
+  #isReconciling = false;
+  /** Ends the backoff that follows the current attempt. */
+  #backoffController: AbortController | undefined;
+  #failures = 0;
+  #attemptError: RollcallError | undefined;
   #nodeWatch: InstanceNodeWatch | undefined;
   #listeners: Disposable[] = [];
-  #reason: RollcallError | undefined;
-  #failures = 0;
-  /** Number of updates whose callers are still waiting. */
-  #pendingUpdates = 0;
+  #disconnectListener: Disposable | undefined;
+  #addressMonitor: Disposable | undefined;
   /**
    * How long it takes until all clients know that the instance is draining, as last reported by the
    * cluster.
    */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
-  #isReconcileScheduled = false;
-  /** Number of background writes of the desired state that are in progress. */
-  #lateWrites = 0;
   #endPromise: Promise<void> = Promise.resolve();
 
-  constructor(deps: RegistrationDeps, spec: InstanceSpec, claimOptions: ClaimOptions) {
+  constructor(deps: RegistrationDeps, desired: DesiredState, claimOptions: ClaimOptions) {
+    const { service, id } = claimOptions;
+    this.service = service;
     this.#deps = deps;
-    const { time, ids, resumableSession } = deps;
-    this.#claim = new IdClaim(
-      { time, ids, resumableSession, closeSignal: this.#endSignal.signal },
-      spec,
-      claimOptions,
-    );
-    this.#authErrors = new AuthErrorTracker(deps.log, { service: spec.service, id: spec.id });
-    this.#detectedAddress = deps.detectedAddress;
-    this.service = spec.service;
-    this.#connection = deps.acquireConnection();
+    this.#claim = new IdClaim(claimOptions);
+    this.#changes = new PendingChanges(deps.time, desired, () => deps.disconnectError.value);
+    this.#authErrors = new AuthErrorTracker(deps.log, { service, id });
+    this.#ready = new Promise((resolve, reject) => {
+      this.#settleReady = (error) => (error === undefined ? resolve(this) : reject(error));
+    });
   }
 
   get id(): string {
-    return this.#claim.spec.id;
+    return this.#claim.id;
   }
 
   get url(): string {
-    return instanceUrl(this.#claim.spec);
-  }
-
-  get error(): RollcallError | undefined {
-    return this.#authErrors.lastError;
+    return instanceUrl(this.#toWrite(this.#changes.desired).spec);
   }
 
   get state(): api.RegistrationState {
-    return this.#states.value;
+    return this.#status.value.state;
+  }
+
+  get error(): RollcallError | undefined {
+    return this.#isEnded ? undefined : this.#status.value.error;
+  }
+
+  get reason(): RollcallError | undefined {
+    return this.#isEnded ? this.#status.value.error : undefined;
+  }
+
+  get isSynced(): boolean {
+    return this.state === 'REGISTERED' && !this.#isReconciling;
   }
 
   get instance(): Instance {
@@ -150,53 +154,37 @@ export class ServiceRegistration implements api.Registration {
     return this.#registered?.revision ?? 0;
   }
 
-  get reason(): RollcallError | undefined {
-    return this.#reason;
-  }
-
   get signal(): AbortSignal {
     return this.#endSignal.signal;
   }
 
   states(options: { readonly signal?: AbortSignal | undefined } = {}) {
     checkOptions('states', options);
-    return this.#states.iterate(options.signal);
+    return this.#status.iterate(options.signal);
   }
 
-  /**
-   * Performs the initial registration. Unlike later attempts, a failure is thrown to the caller.
-   */
-  async start(options: api.CallOptions): Promise<this> {
-    const isSessionShared = this.#connection.sessionManager.id !== undefined;
-    const startMs = this.#deps.time.nowMs();
-    try {
-      this.#onRegistered(await this.#claim.register(this.#connection, options));
-    } catch (error) {
-      const failure = this.#isClosing ? clientClosedError() : asRollcallError(error);
-      // A client learns only when it reconnects that the session of earlier registrations expired.
-      const hasExpired = isRollcallError(this.#connection.endError, 'SESSION_EXPIRED');
-      if (isSessionShared && hasExpired && !this.#isClosing) {
-        await this.#renewSession();
-        const elapsedMs = this.#deps.time.nowMs() - startMs;
-        const timeoutMs = options.timeoutMs && Math.max(0, options.timeoutMs - elapsedMs);
-        return this.start({ ...options, timeoutMs });
-      }
-      // Clean up in the background, so that the caller does not have to wait for it.
-      void this.#end('FAILED', failure);
-      throw failure;
-    }
-    if (this.#isEnded) throw clientClosedError();
-    return this;
+  /** Starts the first attempt, and settles like `ready`. */
+  start(options: StartOptions): Promise<this> {
+    this.#startOptions = options;
+    this.#reconcile();
+    return this.#ready;
+  }
+
+  ready(): Promise<this> {
+    return this.#ready;
+  }
+
+  async update(desired: api.DesiredInstance, options?: api.CallOptions): Promise<Instance> {
+    const apply = parseDesiredInstance(desired, this.#deps.defaults);
+    return this.#change({ apply, isKeptIfRejected: true }, options);
   }
 
   /**
    * Updates the instance. An update that cannot be written in time is kept, and the latest state is
-   * written when the cluster is reachable again.
+   * written when the cluster is reachable again. A rejected update is reverted.
    */
-  async set(patch: api.InstancePatch, options: api.CallOptions = {}): Promise<Instance> {
-    // An explicit address turns off automatic address detection.
-    if (patch?.address !== undefined) this.#detectedAddress = undefined;
-    return this.#update(patch, options);
+  set(patch: api.InstancePatch, options?: api.CallOptions): Promise<Instance> {
+    return this.#change({ apply: (state) => withPatch(state, patch) }, options);
   }
 
   setState(state: InstanceState, options?: api.CallOptions): Promise<Instance> {
@@ -205,49 +193,26 @@ export class ServiceRegistration implements api.Registration {
 
   /** Changes the state from STARTING to UP. Any other state, such as DRAINING, stays. */
   markStarted(options: api.CallOptions): Promise<Instance> {
-    const { state } = this.#claim.spec;
+    const { state } = this.#changes.desired.fields;
     return this.setState(state === 'STARTING' ? 'UP' : state, options);
   }
 
-  reportCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
-    return this.#recordCheck(update, options, false);
+  reportCheck(update: api.CheckUpdate, options?: api.CallOptions): Promise<Instance> {
+    return this.#change({ apply: (state) => withCheckResult(state, update) }, options);
   }
 
-  setCheck(update: api.CheckUpdate, options: api.CallOptions = {}): Promise<Instance> {
-    return this.#recordCheck(update, options, true);
-  }
-
-  async #recordCheck(
-    update: api.CheckUpdate,
-    options: api.CallOptions,
-    compareOutput: boolean,
-  ): Promise<Instance> {
-    checkCheckFields(update);
-    const { checks } = this.#claim;
-    const check = checks.record(update, { compareOutput });
-    if (check instanceof RollcallError) throw check;
-    return this.#commit(this.#createCheckWriter(check.id), options, () => checks.revert(check));
-  }
-
-  async removeCheck(id: string, options: api.CallOptions = {}): Promise<Instance> {
+  async removeCheck(id: string, options?: api.CallOptions): Promise<Instance> {
     checkText('id', id);
-    this.#claim.checks.remove(id);
+    const apply = (state: DesiredState) => {
+      return { ...state, checks: state.checks.filter((check) => check.id !== id) };
+    };
     // A rejected removal is not reverted: the next registration omits the check.
-    return this.#commit(this.#createCheckRemover(id), options, () => undefined);
+    return this.#change({ apply, isKeptIfRejected: true }, options);
   }
 
-  async setMaintenance(
-    reason: string | undefined,
-    options: api.CallOptions = {},
-  ): Promise<Instance> {
+  async setMaintenance(reason: string | undefined, options?: api.CallOptions): Promise<Instance> {
     checkMaintenanceReason(reason);
-    const claim = this.#claim;
-    const previous = claim.maintenance;
-    const mode = reason === previous.reason ? previous : { reason };
-    claim.maintenance = mode;
-    return this.#commit(this.#maintenanceWriter, options, () => {
-      if (claim.maintenance === mode) claim.maintenance = previous;
-    });
+    return this.#change({ apply: (state) => ({ ...state, maintenance: reason }) }, options);
   }
 
   async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
@@ -263,8 +228,11 @@ export class ServiceRegistration implements api.Registration {
    * the cluster is unreachable.
    */
   async announceDrain(waitMs?: number): Promise<void> {
+    // An instance that was never registered has no callers, and must not appear now.
+    if (this.#registered === undefined) return this.close();
+    const isDisconnected = this.#deps.disconnectError.value !== undefined;
     const disconnectedTimeoutMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, DEREGISTER_TIMEOUT_MS);
-    const timeoutMs = this.#deps.isDisconnected() ? disconnectedTimeoutMs : DEREGISTER_TIMEOUT_MS;
+    const timeoutMs = isDisconnected ? disconnectedTimeoutMs : DEREGISTER_TIMEOUT_MS;
     try {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
@@ -292,7 +260,8 @@ export class ServiceRegistration implements api.Registration {
       // unnoticed, so report the error.
       if (this.#claim.options.static && !this.#isEnded) {
         this.#isClosing = false;
-        this.#startMonitoring();
+        if (this.#written !== undefined) this.#startMonitoring();
+        this.#reconcile();
         throw error;
       }
     }
@@ -302,6 +271,7 @@ export class ServiceRegistration implements api.Registration {
   async #remove(): Promise<void> {
     const connection = this.#connection;
     if (
+      connection === undefined ||
       this.#registered === undefined ||
       this.#claim.mayBeRegistered ||
       connection.endError !== undefined
@@ -349,7 +319,8 @@ export class ServiceRegistration implements api.Registration {
 
   describe(): api.RegistrationDescription {
     const { service, id, state, url, reason } = this;
-    const addressReason = this.#detectedAddress?.reason ?? 'it was set explicitly';
+    const detectedReason = this.#deps.detectedAddress.choice?.reason ?? 'it is not detected yet';
+    const addressReason = this.#isAddressDetected ? detectedReason : 'it was set explicitly';
     return { service, id, state, url, addressReason, reason: reason?.message };
   }
 
@@ -357,196 +328,251 @@ export class ServiceRegistration implements api.Registration {
     return this.#endSignal.signal.aborted;
   }
 
-  #update(patch: api.InstancePatch, options: api.CallOptions): Promise<Instance> {
-    const claim = this.#claim;
-    const previousSpec = claim.spec;
-    claim.spec = applyPatch(previousSpec, patch);
-    return this.#commit(this.#specWriter, options, () => {
-      claim.spec = revertPatch(claim.spec, patch, previousSpec);
-    });
+  get #isAddressDetected(): boolean {
+    return this.#changes.desired.fields.address === '';
   }
 
-  /** Writes a change that was made to the desired state, and reverts it if it is rejected. */
-  async #commit(write: Writer, options: api.CallOptions, revert: () => void): Promise<Instance> {
-    const isSpecUpdate = write === this.#specWriter;
-    if (isSpecUpdate) this.#pendingUpdates++;
-    try {
-      return await this.#sync(write, options);
-    } catch (error) {
-      if (!isRollcallError(error) || this.#isEnded) throw error;
-      const willRetry = isTransient(error);
-      if (!willRetry && error.outcome === 'not-applied') revert();
-      this.#scheduleReconcile();
-      throw willRetry || this.state === 'REGISTERING' ? withOutcome(error, 'unknown') : error;
-    } finally {
-      if (isSpecUpdate) this.#pendingUpdates--;
-    }
+  /** True if the instance was registered, and has or may have been lost since. */
+  get #isLost(): boolean {
+    return this.#registered !== undefined && this.state === 'REGISTERING';
   }
 
-  /**
-   * Writes a part of the desired state to the catalog. If the session is lost, waits for
-   * re-registration until the caller's deadline.
-   */
-  async #sync(
-    write: Writer,
-    { timeoutMs = UPDATE_TIMEOUT_MS_DEFAULT, signal }: api.CallOptions,
-  ): Promise<Instance> {
-    const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => this.#deps.time.nowMs());
-    for (;;) {
-      const instance = await this.#waitUntilRegistered({ timeoutMs: nextTimeoutMs(), signal });
-      try {
-        return await write(instance, () => ({ timeoutMs: nextTimeoutMs(), signal }));
-      } catch (error) {
-        if (!isRollcallError(error)) throw error;
-        if (
-          !this.#isStillRegistered(instance) &&
-          LOST_REGISTRATION_CODES.has(error.code) &&
-          !this.#isEnded
-        )
-          continue;
-        if (error.code === 'REPLACED') await this.#end('REPLACED', error);
-        throw error;
-      }
-    }
+  get #isWritten(): boolean {
+    return !this.#mustWrite && isDeepStrictEqual(this.#changes.desired, this.#written);
   }
 
-  readonly #specWriter: Writer = async (instance, getOptions) => {
-    const { spec, writtenSpec } = this.#claim;
-    if (writtenSpec === spec) return instance;
-    const plan = planUpdate(spec, instance.incarnation);
-    const { revision, drainWaitMs } = await this.#connection.call(plan, getOptions());
-    this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
-    this.#claim.writtenSpec = spec;
-    const updatedInstance = rebuildInstance(this.instance, spec, revision);
-    this.#onWritten({ instance: updatedInstance, revision });
-    return updatedInstance;
-  };
-
-  #createCheckWriter(id: string): Writer {
-    return async (instance, getOptions) => {
-      const { checks } = this.#claim;
-      const check = checks.unwritten.find((candidate) => candidate.id === id);
-      if (check === undefined) return instance;
-      const revision = await this.#connection.call(planReportCheck(instance, check), getOptions());
-      checks.markWritten([check]);
-      const checked = withCheck(this.instance, { ...check, since: this.#deps.time.wallMs() });
-      return this.#onHealthWritten(checked, revision);
-    };
+  /** A session that may have expired takes no update until the cluster confirms or ends it. */
+  get #needsAttempt(): boolean {
+    if (this.#isEnded || this.#isClosing) return false;
+    return this.#written === undefined || (!this.#isLost && !this.#isWritten);
   }
 
-  #createCheckRemover(id: string): Writer {
-    return async (instance, getOptions) => {
-      const { checks } = this.#claim;
-      if (!checks.removedIds.includes(id)) return instance;
-      const revision = await this.#connection
-        .call(planRemoveCheck(instance, id), getOptions())
-        .catch(ignoreErrorCodes('NO_NODE'));
-      checks.markRemoved(id);
-      const remaining = this.instance.checks?.filter((check) => check.id !== id) ?? [];
-      return this.#onHealthWritten({ ...this.instance, checks: remaining }, revision ?? 0);
-    };
+  #toWrite(state: DesiredState): InstanceWrite {
+    const detected = this.#deps.detectedAddress.choice?.address ?? PLACEHOLDER_ADDRESS;
+    return this.#claim.toWrite(state, state.fields.address || detected);
   }
 
-  readonly #maintenanceWriter: Writer = async (instance, getOptions) => {
-    const { maintenance, writtenMaintenance } = this.#claim;
-    if (writtenMaintenance === maintenance) return instance;
-    const plan = planSetMaintenance(instance, maintenance.reason);
-    const revision = await this.#connection.call(plan, getOptions());
-    this.#claim.writtenMaintenance = maintenance;
-    return this.#onHealthWritten(
-      withMaintenanceReason(this.instance, maintenance.reason),
-      revision,
-    );
-  };
-
-  #onHealthWritten(changed: Instance, revision: number): Instance {
-    // The node's watch may have delivered the change already, with the leader's timestamp.
-    if (revision <= this.revision) return this.instance;
-    const instance = rebuildInstance(changed, this.#claim.writtenSpec!, revision);
-    this.#onWritten({ instance, revision });
-    return instance;
-  }
-
-  /** Schedules a write of the desired state, because a failed call is not resent (guarantee C8). */
-  #scheduleReconcile(): void {
-    if (this.#isReconcileScheduled || this.#isEnded) return;
-    this.#isReconcileScheduled = true;
-    this.#deps.time.after(RECONCILE_DELAY_MS, () => {
-      this.#isReconcileScheduled = false;
-      // A re-registration writes the desired state itself.
-      if (this.#isEnded || this.state === 'REGISTERING') return;
-      if (this.#lateWrites > 0 || this.#isClosing) this.#scheduleReconcile();
-      else void this.#writeLateChanges();
-    });
-  }
-
-  /** Writes the changes whose calls failed, or that a re-registration did not carry. */
-  async #writeLateChanges(): Promise<void> {
-    const { unwritten, removedIds } = this.#claim.checks;
-    const writers = [
-      this.#maintenanceWriter,
-      ...removedIds.map((id) => this.#createCheckRemover(id)),
-      ...unwritten.map(({ id }) => this.#createCheckWriter(id)),
-    ];
-    // A caller that is still waiting writes the spec itself, and reverts it if it is rejected.
-    if (this.#pendingUpdates === 0) writers.push(this.#specWriter);
-    const onFailure = (error: unknown): void => {
-      if (isTransient(asRollcallError(error)) || this.state === 'SUSPENDED')
-        this.#scheduleReconcile();
-    };
-    this.#lateWrites++;
-    await Promise.all(writers.map((write) => this.#sync(write, {}).catch(onFailure)));
-    this.#lateWrites--;
-  }
-
-  /**
-   * Returns true if this incarnation is still registered as far as is known, meaning that its
-   * session was not lost.
-   */
-  #isStillRegistered({ incarnation }: Instance): boolean {
-    return this.state !== 'REGISTERING' && this.#registered?.instance.incarnation === incarnation;
-  }
-
-  async #waitUntilRegistered({ timeoutMs, signal }: api.CallOptions): Promise<Instance> {
-    const isDone = (state: api.RegistrationState): boolean => state !== 'REGISTERING';
-    const deadlineOptions = { time: this.#deps.time, timeoutMs, signal };
-    const state = await withDeadline(deadlineOptions, (deadline) =>
-      this.#states.waitFor(isDone, deadline),
-    );
-    if (this.#isEnded) throw this.#reason ?? clientClosedError();
-    if (state === undefined) {
-      throw new RollcallError('TIMEOUT', 'timed out waiting for the instance to be re-registered');
-    }
+  /** Changes the desired state, and waits until the catalog has the change. */
+  async #change(change: Change, options: api.CallOptions = {}): Promise<Instance> {
+    if (this.#isEnded) throw this.reason ?? clientClosedError();
+    const { version } = this.#changes;
+    const write = this.#changes.add(change, options);
+    // A call that repeats the desired state keeps the backoff, and so does any call after a lost
+    // session, which many clients may have lost together.
+    if (this.#changes.version !== version && !this.#isLost) this.#backoffController?.abort();
+    this.#reconcile();
+    await write;
     return this.instance;
   }
 
-  #onRegistered({ watch, ...registerResult }: WatchedRegisterResult): void {
-    if (this.#isEnded) return void watch?.close();
-    this.#registered = registerResult;
-    this.#clusterEpoch = this.#connection.watches.clusterEpoch;
-    this.#failures = 0;
-    this.#authErrors.clear();
-    this.#states.set('REGISTERED');
-    this.#startMonitoring(watch);
+  /** Starts the loop unless it is running. Changes of the same tick share its first attempt. */
+  #reconcile(): void {
+    if (this.#isReconciling) return;
+    this.#isReconciling = true;
+    void Promise.resolve().then(() => this.#runAttempts());
+  }
+
+  async #runAttempts(): Promise<void> {
+    const { time } = this.#deps;
+    while (this.#needsAttempt) {
+      const startMs = time.nowMs();
+      const backoffController = new AbortController();
+      this.#backoffController = backoffController;
+      const signal = this.#registered === undefined ? this.#startOptions.signal : undefined;
+      const abortOptions = { time, timeoutMs: undefined, signal, closeSignal: this.signal };
+      if (await withDeadline(abortOptions, (abort) => this.#attempt(abort))) this.#failures = 0;
+      else if (this.#needsAttempt)
+        await sleep(time, this.#takeBackoffMs(time.nowMs() - startMs), backoffController.signal);
+    }
+    this.#isReconciling = false;
+    if (!this.#isLost && this.#isWritten) this.#onSucceeded(this.#changes.version);
   }
 
   /**
-   * Starts monitoring the instance's node for external changes, its session for loss, and its
-   * detected address for changes.
+   * Returns the delay after a failed attempt. For a re-registration, the duration of that attempt
+   * (`attemptMs`) is subtracted. During a leader outage, attempts thus follow each other without a
+   * gap, and the instance re-registers as soon as a leader is elected.
    */
+  #takeBackoffMs(attemptMs: number): number {
+    const { random } = this.#deps;
+    const timeoutMs = this.#connection?.sessionManager.timeoutMs || SESSION_TIMEOUT_MS_DEFAULT;
+    const backoff = registrationBackoff(timeoutMs);
+    if (!this.#isLost) return equalJitterDelayMs(backoff, this.#failures++, random);
+    return Math.max(0, backoffDelayMs(backoff, ++this.#failures, random) - attemptMs);
+  }
+
+  /** Writes the desired state once, and returns whether that succeeded. */
+  async #attempt(signal: AbortSignal): Promise<boolean> {
+    const written = this.#written;
+    let attempt = this.#changes.createAttempt();
+    const getOptions = this.#createAttemptOptions(signal);
+    try {
+      if (this.#isAddressDetected) await this.#detectAddress(getOptions);
+      // The desired state may have changed during the detection.
+      attempt = this.#changes.createAttempt();
+      const { desired, version } = attempt;
+      // An update cannot change the protocol data.
+      if (written !== undefined && isDeepStrictEqual(desired.protocolData, written.protocolData))
+        await this.#update(desired, getOptions());
+      else await this.#register(desired, getOptions);
+      this.#onSucceeded(version);
+      return true;
+    } catch (cause) {
+      if (this.#isEnded || this.#isClosing) return false;
+      const error = toRollcallError(cause);
+      if (written === undefined) this.#onRegisterFailed(error, attempt);
+      else await this.#onUpdateFailed(error, attempt);
+      return false;
+    }
+  }
+
+  /** Returns the options for the requests of one attempt, which share one deadline. */
+  #createAttemptOptions(signal: AbortSignal): GetCallOptions {
+    const firstTimeoutMs =
+      this.#registered === undefined ? this.#startOptions.timeoutMs : undefined;
+    const timeoutMs = this.#written === undefined ? firstTimeoutMs : this.#changes.timeoutMs;
+    const nowMs = () => this.#deps.time.nowMs();
+    const deadline = timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, nowMs);
+    return () => ({ timeoutMs: deadline?.nextTimeoutMs(), signal });
+  }
+
+  async #detectAddress(getOptions: GetCallOptions): Promise<void> {
+    const { detectedAddress } = this.#deps;
+    if (detectedAddress.choice === undefined) await detectedAddress.detect(getOptions());
+    else if (this.#written === undefined) await detectedAddress.refresh();
+  }
+
+  async #register(desired: DesiredState, getOptions: GetCallOptions): Promise<void> {
+    if (this.#isEnded || this.#isClosing) throw clientClosedError();
+    // The watch would report the new incarnation as a takeover by another client.
+    this.#stopListening();
+    const previous = this.#connection;
+    const isUsable = previous !== undefined && previous.endError === undefined;
+    const connection = isUsable ? previous : this.#deps.acquireConnection();
+    this.#connection = connection;
+    if (previous !== undefined && !isUsable) void this.#deps.releaseConnection(previous);
+    const write = this.#toWrite(desired);
+    const isSessionShared = connection.sessionManager.id !== undefined;
+    try {
+      const { watch, ...registerResult } = await this.#claim.register(
+        connection,
+        write,
+        getOptions,
+      );
+      if (this.#isEnded) return void watch?.close();
+      this.#registered = registerResult;
+      this.#clusterEpoch = connection.watches.clusterEpoch;
+      this.#written = desired;
+      this.#mustWrite = false;
+      this.#onRegistered(watch);
+    } catch (error) {
+      // A client learns only when it reconnects that the session of earlier registrations expired.
+      const hasExpired = isSessionShared && isRollcallError(connection.endError, 'SESSION_EXPIRED');
+      if (hasExpired && this.#registered === undefined)
+        return this.#register(this.#changes.desired, getOptions);
+      if (this.#written === undefined || this.#isEnded) throw error;
+      // The earlier incarnation is still valid only if the request was certainly not applied.
+      if (this.#claim.mayBeRegistered) this.#onLost();
+      else this.#startMonitoring();
+      throw error;
+    }
+  }
+
+  async #update(desired: DesiredState, options: api.CallOptions): Promise<void> {
+    const write = this.#toWrite(desired);
+    const plan = planUpdate(write.spec, write, this.instance.incarnation);
+    const mustWrite = this.#mustWrite;
+    this.#mustWrite = false;
+    try {
+      const { revision, drainWaitMs } = await this.#connection!.call(plan, options);
+      this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
+      if (this.#written !== undefined) this.#written = desired;
+      // The node's watch may have delivered the change already, with the leader's timestamp.
+      if (revision <= this.revision) return;
+      const time = this.#deps.time.wallMs();
+      this.#onWritten({
+        instance: rebuildInstance(this.instance, write, { revision, time }),
+        revision,
+      });
+    } catch (error) {
+      this.#mustWrite ||= mustWrite || toRollcallError(error).outcome === 'unknown';
+      throw error;
+    }
+  }
+
+  #onSucceeded(version: number): void {
+    this.#authErrors.clear();
+    this.#attemptError = undefined;
+    this.#publish();
+    this.#monitorAddress();
+    this.#changes.resolve(version);
+  }
+
+  #onRegisterFailed(error: RollcallError, attempt: Attempt): void {
+    const { retry } = this.#startOptions;
+    const isFirst = this.#registered === undefined;
+    if (!isFirst && error.code === 'ID_IN_USE') return void this.#end('REPLACED', error);
+    // A permission that the instance once had may have been revoked by mistake.
+    const isRetried = isFirst
+      ? retry !== undefined && isTransient(error)
+      : isTransient(error) || error.code === 'DENIED';
+    if (isRetried || retry === 'always') this.#reportFailure(error, attempt);
+    // The cleanup runs in the background, so that the caller does not have to wait for it.
+    else void this.#end('FAILED', error);
+  }
+
+  async #onUpdateFailed(error: RollcallError, attempt: Attempt): Promise<void> {
+    const { desired } = attempt;
+    const written = this.#written;
+    // The next registration carries the changes, so their callers keep waiting.
+    if (written === undefined || this.#isLost) return;
+    if (error.code === 'REPLACED') return void this.#end('REPLACED', error);
+    if (isTransient(error)) return this.#reportFailure(error, attempt);
+    const fallback = toHealthFallback(desired, written, error);
+    // A failure is ignored, because the next attempt carries the same results.
+    if (!isDeepStrictEqual(fallback, written) && !isDeepStrictEqual(fallback, desired))
+      await this.#update(fallback, { timeoutMs: this.#changes.timeoutMs }).catch(() => undefined);
+    this.#reportFailure(error, attempt, this.#mustWrite ? undefined : this.#written);
+  }
+
+  /** Passes an attempt's error to the calls that waited for it, or else to the state stream. */
+  #reportFailure(error: RollcallError, attempt: Attempt, written?: DesiredState): void {
+    this.#authErrors.recordIfAuthError(error);
+    if (!this.#isLost && this.#changes.reject(attempt, error, written)) return;
+    this.#attemptError = error;
+    this.#publish();
+  }
+
+  /** Notifies the state stream, unless the state and the text of the error are unchanged. */
+  #publish(state = this.state): void {
+    // Before the first registration, a failed connection may still be followed by a successful one
+    // within the same attempt.
+    const disconnectError = this.#registered && this.#deps.disconnectError.value;
+    const error = disconnectError ?? this.#attemptError;
+    if (state !== this.state || error?.message !== this.error?.message)
+      this.#status.set({ state, error });
+  }
+
+  #onRegistered(watch: TreeWatch | undefined): void {
+    this.#attemptError = undefined;
+    this.#disconnectListener ??= this.#deps.disconnectError.listen(() => this.#publish());
+    this.#publish('REGISTERED');
+    this.#startMonitoring(watch);
+    this.#settleReady();
+  }
+
+  /** Starts monitoring the instance's node for external changes, and its session for loss. */
   #startMonitoring(watch?: TreeWatch): void {
     this.#stopListening();
-    const connection = this.#connection;
+    const connection = this.#connection!;
     const { state, mayHaveExpired } = connection.sessionManager;
     const onSessionState = (): void => this.#onSessionState();
     if (!this.#claim.options.static)
       this.#listeners.push(state.listen(onSessionState), mayHaveExpired.listen(onSessionState));
-    if (this.#detectedAddress !== undefined)
-      this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
     const registerResult = { ...this.#registered!, clusterEpoch: this.#clusterEpoch };
     const listener: InstanceNodeListener = {
       onChanged: (registerResult) => this.#onWritten(registerResult),
-      onMissing: () => this.#scheduleReregister(),
+      onMissing: () => this.#onLost(),
       onReplaced: (reason, replacingInstance) => this.#onReplaced(reason, replacingInstance),
       onDeregistered: (reason) => void this.#end('DEREGISTERED', reason),
     };
@@ -560,7 +586,7 @@ export class ServiceRegistration implements api.Registration {
    * it re-registers under the next generated ID.
    */
   #onReplaced(reason: RollcallError, replacingInstance: Instance | undefined): void {
-    const { address, port } = this.#claim.spec;
+    const { address, port } = this.#toWrite(this.#changes.desired).spec;
     const isSameServer = replacingInstance?.address === address && replacingInstance.port === port;
     if (isSameServer || this.#claim.alternativeIdCount === 0)
       return void this.#end('REPLACED', reason);
@@ -571,8 +597,8 @@ export class ServiceRegistration implements api.Registration {
       fields,
       'another server took over the instance ID; registering under the next ID',
     );
-    this.#states.set('REGISTERING');
-    this.#scheduleReregister();
+    this.#publish('REGISTERING');
+    this.#onLost();
   }
 
   #onWritten(registerResult: RegisterResult): void {
@@ -586,88 +612,59 @@ export class ServiceRegistration implements api.Registration {
     this.#nodeWatch = undefined;
   }
 
+  /** Starts monitoring this host's address, once the instance is registered with it. */
+  #monitorAddress(): void {
+    if (!this.#isAddressDetected || this.#isEnded) return;
+    this.#addressMonitor ??= this.#deps.detectedAddress.monitor(() => void this.#refreshAddress());
+  }
+
   /** Updates the registration if this host's detected address has changed. */
   async #refreshAddress(): Promise<void> {
-    const address = await this.#detectedAddress?.refresh();
-    if (
-      address === undefined ||
-      this.#detectedAddress === undefined ||
-      this.#isEnded ||
-      this.#isClosing
-    )
-      return;
-    const previousAddress = this.#claim.spec.address;
-    if (address === previousAddress) return;
+    const { detectedAddress, log } = this.#deps;
+    // A re-registration refreshes the address itself.
+    if (!this.#isAddressDetected || this.#written === undefined) return;
+    const previousAddress = detectedAddress.choice?.address;
+    await detectedAddress.refresh();
+    const address = detectedAddress.choice?.address;
+    if (address === previousAddress || !this.#isAddressDetected || this.#isEnded) return;
     const { service, id } = this;
     const fields = { service, id, address, previousAddress };
-    this.#deps.log.warn(fields, 'the address of this machine changed; updating the registration');
-    // Ignore errors. A failed update is retried at the next address check.
-    await this.#update({ address }, {}).catch(() => undefined);
+    log.warn(fields, 'the address of this machine changed; updating the registration');
+    this.#mustWrite = true;
+    this.#reconcile();
   }
 
   #onSessionState(): void {
-    if (this.#isEnded) return;
-    const { state, mayHaveExpired } = this.#connection.sessionManager;
-    if (state.value === 'LOST' || state.value === 'CLOSED') return this.#scheduleReregister();
-    const wasUnconfirmed = this.state === 'REGISTERING';
+    if (this.#isEnded || this.#written === undefined) return;
+    const { state, mayHaveExpired } = this.#connection!.sessionManager;
+    if (state.value === 'LOST' || state.value === 'CLOSED') return this.#onLost();
     if (mayHaveExpired.value) {
       const { service, id } = this;
-      if (!wasUnconfirmed) this.#deps.log.warn({ service, id }, 'registration may have expired');
-      return this.#states.set('REGISTERING');
+      if (!this.#isLost) this.#deps.log.warn({ service, id }, 'registration may have expired');
+      return this.#publish('REGISTERING');
     }
-    this.#states.set(state.value === 'CONNECTED' ? 'REGISTERED' : 'SUSPENDED');
-    if (wasUnconfirmed) void this.#writeLateChanges();
+    const isResumed = state.value === 'CONNECTED' && this.state !== 'REGISTERED';
+    this.#publish(state.value === 'CONNECTED' ? 'REGISTERED' : 'SUSPENDED');
+    if (isResumed) this.#backoffController?.abort();
+    this.#reconcile();
   }
 
-  /**
-   * Schedules re-registration with backoff. The duration of the failed attempt (`attemptMs`) is
-   * subtracted from the delay. During a leader outage, attempts thus follow each other without a
-   * gap, and the instance re-registers as soon as a leader is elected.
-   */
-  #scheduleReregister(attemptMs = 0): void {
+  /** Makes the next attempt a registration, and starts it without a delay. */
+  #onLost(): void {
     if (this.#isEnded || this.#isClosing) return;
     this.#stopListening();
-    if (this.#states.value !== 'REGISTERING') {
+    if (!this.#isLost) {
       const { service, id } = this;
       this.#deps.log.warn(
         { service, id },
         'registration was lost with its session; re-registering',
       );
     }
-    this.#states.set('REGISTERING');
-    const { time, random } = this.#deps;
-    const failures = this.#failures++;
-    const backoff = registrationBackoff(this.#connection.sessionManager.timeoutMs);
-    const waitMs = failures === 0 ? 0 : backoffDelayMs(backoff, failures, random);
-    time.after(Math.max(0, waitMs - attemptMs), () => void this.#reregister());
-  }
-
-  async #reregister(): Promise<void> {
-    if (this.#isEnded || this.#isClosing) return;
-    const { time } = this.#deps;
-    const startMs = time.nowMs();
-    try {
-      if (this.#connection.endError !== undefined) await this.#renewSession();
-      const address = await this.#detectedAddress?.refresh();
-      const claim = this.#claim;
-      if (address !== undefined && address !== claim.spec.address)
-        claim.spec = { ...claim.spec, address };
-      this.#onRegistered(await this.#claim.register(this.#connection, {}));
-      await this.#writeLateChanges();
-    } catch (error) {
-      if (this.#isEnded) return;
-      const failure = asRollcallError(error);
-      if (failure.code === 'ID_IN_USE') await this.#end('REPLACED', failure);
-      else if (this.#authErrors.recordIfAuthError(failure) || isTransient(failure))
-        this.#scheduleReregister(time.nowMs() - startMs);
-      else await this.#end('FAILED', failure);
-    }
-  }
-
-  async #renewSession(): Promise<void> {
-    const previousConnection = this.#connection;
-    this.#connection = this.#deps.acquireConnection();
-    await this.#deps.releaseConnection(previousConnection);
+    this.#written = undefined;
+    this.#failures = 0;
+    this.#publish('REGISTERING');
+    this.#backoffController?.abort();
+    this.#reconcile();
   }
 
   #end(finalState: FinalState, reason?: RollcallError): Promise<void> {
@@ -676,22 +673,28 @@ export class ServiceRegistration implements api.Registration {
   }
 
   async #endOnce(finalState: FinalState, reason: RollcallError | undefined): Promise<void> {
-    this.#reason = reason;
     const { service, id } = this;
     if (finalState !== 'CLOSED') {
       this.#deps.log.warn({ service, id, state: finalState, error: reason }, 'registration ended');
     }
     this.#stopListening();
-    this.#states.close(finalState);
-    this.#endSignal.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
-    const rollback = this.#claim.rollBack(this.#connection, () => this.#findOtherClaim());
+    this.#disconnectListener?.[Symbol.dispose]();
+    this.#addressMonitor?.[Symbol.dispose]();
+    this.#backoffController?.abort();
+    const error = reason ?? new RollcallError('CLOSED', 'the registration was closed');
+    this.#status.close({ state: finalState, error: reason });
+    this.#endSignal.end(error);
+    this.#settleReady(error);
+    this.#changes.close(error);
+    const connection = this.#connection;
+    if (connection === undefined) return this.#deps.onEnded(this);
+    const rollback = this.#claim.rollBack(connection, () => this.#findOtherClaim());
     // Wait for the rollback of a static instance, which would otherwise stay forever. An ephemeral
     // one is removed with its session, but that cannot be closed while it is still opening.
     if (this.#claim.options.static) await rollback;
-    else if (this.#connection.hasFirstRegistration)
-      await waitForRollback(this.#deps.time, rollback);
+    else if (connection.hasFirstRegistration) await waitForRollback(this.#deps.time, rollback);
     this.#deps.onEnded(this);
-    await this.#deps.releaseConnection(this.#connection);
+    await this.#deps.releaseConnection(connection);
   }
 
   /** Returns the claim of another open registration of this ephemeral instance in this session. */
@@ -710,14 +713,4 @@ function waitForRollback(time: Time, rollback: Promise<void>): Promise<void> {
     const cancelTimer = time.after(DEREGISTER_TIMEOUT_MS, resolve);
     void rollback.then(cancelTimer).then(() => resolve());
   });
-}
-
-function withCheck(instance: Instance, check: HealthCheck): Instance {
-  const checksById = new Map(instance.checks?.map((other) => [other.id, other]));
-  return { ...instance, checks: [...checksById.set(check.id, check).values()] };
-}
-
-function asRollcallError(error: unknown): RollcallError {
-  if (isRollcallError(error)) return error;
-  return new RollcallError('INTERNAL', String(error), { cause: error });
 }

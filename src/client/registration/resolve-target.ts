@@ -1,42 +1,36 @@
 /**
- * Resolves what a caller wants to register into a full instance spec, applying defaults and taking
- * the address, port and protocol from a listening server. Shared by `register`, the integrations
- * and the CLI.
+ * Resolves what a caller wants to register into the fields of an instance, applying defaults and
+ * taking the port and protocol from a listening server. It does not contact the cluster.
  */
 import cluster from 'node:cluster';
 import { Server as HttpsServer } from 'node:https';
 import { Server as TcpServer } from 'node:net';
 import { hostname } from 'node:os';
 import { Server as TlsServer } from 'node:tls';
-import { applySpecDefaults, generateCandidateIds } from '../../catalog/registration-spec.js';
-import { isWildcard } from '../../lib/net/address.js';
+import { generateCandidateIds } from '../../catalog/registration-spec.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
 import { isHttp2 } from '../../lifecycle/server-drainer.js';
 import { RollcallError } from '../../model/errors.js';
-import { FIELD_DEFAULTS, type InstanceSpec } from '../../model/instance.js';
+import { FIELD_DEFAULTS } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/operation.js';
 import { check, checkOptions } from '../core/validate-arguments.js';
-import { planRegister } from '../discovery/catalog-operations.js';
-import type { InstanceTarget, RegisterOptions, RegistrationTarget, ServerLike } from '../types.js';
-import type { AddressChoice, AddressDetector } from './address/address-detector.js';
+import type {
+  InstanceFields,
+  InstanceTarget,
+  RegisterOptions,
+  RegistrationTarget,
+  ServerLike,
+} from '../types.js';
 import { type AdvertisedAddress, parseAdvertisedAddress } from './address/advertise.js';
-import { checkSpec } from './id-claim.js';
-
-/** Placeholder address, used until the real one is detected. */
-const PLACEHOLDER_ADDRESS = '127.0.0.1';
+import { type FieldDefaults, parseFields } from './desired-state.js';
 
 export interface ResolvedTarget {
-  readonly spec: InstanceSpec;
-  /**
-   * Instance IDs to try in order if earlier ones are in use. There is only one if the caller
-   * specified the ID.
-   */
-  readonly ids: readonly string[];
+  /** The address is empty if it is to be detected. */
+  readonly fields: InstanceFields;
+  readonly defaults: FieldDefaults;
   readonly server: ServerLike | undefined;
-  /** The auto-detected address, or undefined if the caller specified the address. */
-  readonly detectedAddress: AddressChoice | undefined;
   /** The server's listen address, if known. */
   readonly boundAddress: string | undefined;
   /** The port on which the server listens, which may differ from the advertised one. */
@@ -44,11 +38,7 @@ export interface ResolvedTarget {
 }
 
 export interface TargetOptions {
-  readonly service: string;
   readonly options: RegisterOptions;
-  readonly addressDetector: AddressDetector;
-  /** Registration time, in Unix milliseconds. */
-  readonly registeredAt: number;
   /** The zone that this process runs in, if configured. */
   readonly zone: string | undefined;
   /** Aborts when the client closes. */
@@ -75,45 +65,19 @@ export async function resolveTarget(
   };
   const boundAddress = server === undefined ? callerFields.address || undefined : hostPort.address;
   const advertisedAddress = getAdvertisedAddress(callerFields);
-  const fields = { ...callerFields, address: advertisedAddress?.address ?? callerFields.address };
+  const address = advertisedAddress?.address ?? callerFields.address;
   const port = advertisedAddress?.port ?? hostPort.port;
-  const spec = buildSpec(fields, { port, protocol: inferProtocol(server) }, context);
-  checkSpec(spec);
-  if (isConcreteAddress(fields.address))
-    return {
-      spec,
-      ids: getCandidateIds(fields, spec),
-      server,
-      detectedAddress: undefined,
-      boundAddress,
-      boundPort: hostPort.port,
-    };
-  // Validate the request first, so that invalid input is rejected before any RPC is sent.
-  planRegister(spec, { takeover: false, static: false });
-  const { timeoutMs, signal } = context.options;
-  const detectedAddress = await context.addressDetector.detect(boundAddress, { timeoutMs, signal });
-  const resolvedSpec = { ...spec, address: detectedAddress.address };
-  return {
-    spec: resolvedSpec,
-    ids: getCandidateIds(fields, resolvedSpec),
-    server,
-    detectedAddress,
-    boundAddress,
-    boundPort: hostPort.port,
-  };
+  const defaults = { protocol: inferProtocol(server), zone: context.zone ?? FIELD_DEFAULTS.zone };
+  const fields = parseFields({ ...callerFields, address, port }, defaults);
+  return { fields, defaults, server, boundAddress, boundPort: hostPort.port };
 }
 
 /**
- * Returns the instance IDs to try in order: the caller's ID, or else generated ones. The first
- * generated ID uses the host name rather than the address, which may not be detected yet.
+ * Returns the generated instance IDs to try in order. The first uses the host name rather than the
+ * address, which may not be detected yet.
  */
-function getCandidateIds(
-  { id }: CallerFields,
-  hostPort: Pick<InstanceSpec, 'address' | 'port'>,
-): readonly string[] {
-  return id === undefined
-    ? generateCandidateIds(hostPort, { host: hostname(), suffix: getWorkerSuffix() })
-    : [id];
+export function generateIds(hostPort: Pick<InstanceFields, 'address' | 'port'>): readonly string[] {
+  return generateCandidateIds(hostPort, { host: hostname(), suffix: getWorkerSuffix() });
 }
 
 /**
@@ -130,34 +94,6 @@ function getAdvertisedAddress({ advertise }: CallerFields): AdvertisedAddress | 
 
 /** The instance fields that the caller specified. Options take precedence over the target. */
 type CallerFields = Partial<InstanceTarget> & RegisterOptions;
-
-/**
- * Returns true for a concrete address. A wildcard such as 0.0.0.0 is not one that clients can
- * connect to.
- */
-function isConcreteAddress(address: string | undefined): address is string {
-  return address !== undefined && address !== '' && !isWildcard(address);
-}
-
-function buildSpec(
-  fields: CallerFields,
-  { port, protocol }: { readonly port: number; readonly protocol: string },
-  context: TargetOptions,
-): InstanceSpec {
-  const hostPort = {
-    address: isConcreteAddress(fields.address) ? fields.address : PLACEHOLDER_ADDRESS,
-    port,
-  };
-  return applySpecDefaults({
-    ...fields,
-    ...hostPort,
-    service: context.service,
-    id: getCandidateIds(fields, hostPort)[0]!,
-    protocol: fields.protocol ?? protocol,
-    zone: fields.zone ?? context.zone,
-    registeredAt: context.registeredAt,
-  });
-}
 
 function isServer(target: ServerLike | InstanceTarget): target is ServerLike {
   return 'listening' in target && typeof target.address === 'function';

@@ -96,7 +96,7 @@ export function invalidArgument(message: string, cause?: unknown): RollcallError
 export interface ServeOptions
   extends Omit<
     api.RegisterOptions,
-    'drainOnSigterm' | 'protocolData' | 'maintenance' | 'signal' | 'timeoutMs'
+    'drainOnSigterm' | 'protocolData' | 'maintenance' | 'retry' | 'signal' | 'timeoutMs'
   > {
   /** The port to listen on. Default 0, which picks a free port. */
   readonly port?: number | undefined;

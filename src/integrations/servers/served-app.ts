@@ -4,18 +4,13 @@
  * requested.
  */
 import { createSafeLogger } from '../../client/core/log.js';
-import type {
-  CallOptions,
-  CheckUpdate,
-  Client,
-  ClientLogger,
-  Registration,
-} from '../../client/index.js';
+import type { CheckUpdate, Client, ClientLogger, Registration } from '../../client/index.js';
 import { CheckMonitor } from '../../health/local/check-monitor.js';
 import { formatHostPort, isWildcard } from '../../lib/net/address.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
+import { RollcallError } from '../../model/errors.js';
 import { pickRegistrationFields } from '../../model/instance.js';
 import { type PeriodicCheck, splitChecks } from '../../model/periodic-check.js';
 import {
@@ -24,7 +19,6 @@ import {
   type ServeOptions,
   type ServerAdapter,
 } from './app-types.js';
-import { RegistrationLoop } from './registration-loop.js';
 
 /**
  * During shutdown, a connection that has been idle for this long is closed, once callers have moved
@@ -34,6 +28,10 @@ const IDLE_CONNECTION_MS = 250;
 const DEADLINE_MS = 10_000;
 const HEALTH_INTERVAL_MS = 5_000;
 const HEALTH_FAILURES = 2;
+/** Timeout for a registration attempt. */
+const REGISTER_TIMEOUT_MS = 5_000;
+/** Maximum time that a shutdown waits for an unresponsive cluster. */
+const DRAIN_TIMEOUT_MS = 1_500;
 
 export interface ServedAppOptions {
   readonly client: Client;
@@ -43,27 +41,25 @@ export interface ServedAppOptions {
 }
 
 export class ServedApp implements RunningServer {
+  readonly #config: ServedAppOptions;
   readonly #adapter: ServerAdapter;
   readonly #options: ServeOptions;
   readonly #log: ClientLogger;
-  readonly #registrationLoop: RegistrationLoop;
   readonly #monitor: CheckMonitor | undefined;
   readonly #removeSignalHandlers: () => void;
-  readonly #isDisconnected: () => boolean;
+  /** Set once the first health checks have run, whether or not the cluster has responded. */
+  #registration: Registration | undefined;
+  #isShuttingDown = false;
   #deregistration: Promise<void> = Promise.resolve();
   #stopPromise: Promise<void> | undefined;
 
   constructor(config: ServedAppOptions) {
     const { client, adapter, options } = config;
     const { signals = SHUTDOWN_SIGNALS } = options;
+    this.#config = config;
     this.#adapter = adapter;
     this.#options = options;
-    this.#isDisconnected = () => client.state !== 'READY';
     this.#log = createSafeLogger(options.logger);
-    this.#registrationLoop = new RegistrationLoop({
-      register: (attemptOptions) => this.#register(config, attemptOptions),
-      log: this.#log,
-    });
     this.#monitor = this.#createMonitor(config.service);
     // Register the shutdown hooks now, so that a stop request before the registration completes is
     // not missed.
@@ -81,11 +77,34 @@ export class ServedApp implements RunningServer {
     });
   }
 
-  /** Runs each health check once and then registers, so that a healthy server registers as UP. */
+  /**
+   * Runs each health check once and then registers, so that a healthy server registers as UP. It
+   * waits for the first attempt, and rejects if that fails and is not to be retried.
+   */
   async start(): Promise<void> {
     if (this.#monitor === undefined) this.#adapter.setServing(true);
     else await this.#monitor.start();
-    await this.#registrationLoop.start(this.#options.requireRegistration === true);
+    if (this.#isShuttingDown) return;
+    const hasStarted = this.#monitor !== undefined && this.#monitor.state !== 'STARTING';
+    const registration = await this.#register(hasStarted);
+    this.#registration = registration;
+    if (this.#isShuttingDown) return registration.close();
+    for await (const { state, error } of registration.states()) {
+      if (state === 'REGISTERING' && error === undefined) continue;
+      if (error === undefined || registration.revision > 0) break;
+      if (state === 'FAILED' || this.#options.requireRegistration === true) throw error;
+      this.#log.warn({ error }, 'not registered yet: serving anyway and retrying');
+      break;
+    }
+    registration.ready().catch((error: unknown) => {
+      if (registration.state === 'FAILED')
+        this.#log.error({ error }, 'registration was rejected: serving without it');
+    });
+    this.#monitor?.reportTo({
+      reportCheck: (check, callOptions) => registration.reportCheck(check, callOptions),
+      markStarted: async (callOptions) =>
+        hasStarted ? registration : registration.setState('UP', callOptions),
+    });
   }
 
   get url(): string {
@@ -100,11 +119,14 @@ export class ServedApp implements RunningServer {
   }
 
   get registration(): Registration | undefined {
-    return this.#registrationLoop.registration;
+    return this.#registration?.revision === 0 ? undefined : this.#registration;
   }
 
   get registered(): Promise<Registration> {
-    return this.#registrationLoop.registered;
+    return (
+      this.#registration?.ready() ??
+      Promise.reject(new RollcallError('CLOSED', 'the server was stopped'))
+    );
   }
 
   stop(): Promise<void> {
@@ -129,25 +151,18 @@ export class ServedApp implements RunningServer {
     });
   }
 
-  async #register(config: ServedAppOptions, attemptOptions: CallOptions): Promise<Registration> {
-    const { client, service, adapter, options } = config;
-    const monitor = this.#monitor;
-    const hasStarted = monitor !== undefined && monitor.state !== 'STARTING';
-    const defaultState = monitor === undefined ? 'UP' : 'STARTING';
+  #register(hasStarted: boolean): Promise<Registration> {
+    const { client, service, adapter, options } = this.#config;
+    const defaultState = this.#monitor === undefined ? 'UP' : 'STARTING';
     const { others } = splitChecks<CheckUpdate>(options.checks ?? []);
-    const registration = await client.register(service, createListenerStub(adapter.listenAddress), {
-      ...buildRegisterOptions(config),
-      ...attemptOptions,
+    return client.register(service, createListenerStub(adapter.listenAddress), {
+      ...buildRegisterOptions(this.#config),
       state: hasStarted ? 'UP' : (options.state ?? defaultState),
-      checks: [...others, ...(monitor?.reports ?? [])],
+      checks: [...others, ...(this.#monitor?.reports ?? [])],
       drainOnSigterm: false,
+      retry: 'transient',
+      timeoutMs: REGISTER_TIMEOUT_MS,
     });
-    monitor?.reportTo({
-      reportCheck: (check, callOptions) => registration.reportCheck(check, callOptions),
-      markStarted: async (callOptions) =>
-        hasStarted ? registration : registration.setState('UP', callOptions),
-    });
-    return registration;
   }
 
   async #stop(): Promise<void> {
@@ -165,17 +180,25 @@ export class ServedApp implements RunningServer {
    * cluster is unreachable.
    */
   async #announceDraining(): Promise<void> {
+    this.#isShuttingDown = true;
     this.#monitor?.stop();
+    const { registration } = this;
+    if (registration === undefined) return this.#registration?.close();
     const { drainWaitMs } = this.#options;
-    const timeoutMs = this.#isDisconnected() ? (drainWaitMs ?? IDLE_CONNECTION_MS) : undefined;
-    const registration = await this.#registrationLoop.drain(timeoutMs);
-    if (registration === undefined) return;
+    const isConnected = this.#config.client.state === 'READY';
+    const waitMs = isConnected ? DRAIN_TIMEOUT_MS : (drainWaitMs ?? IDLE_CONNECTION_MS);
+    await registration
+      .setState('DRAINING', { timeoutMs: Math.min(waitMs, DRAIN_TIMEOUT_MS) })
+      .catch((error: unknown) =>
+        this.#log.warn({ error }, 'failed to mark the instance as DRAINING'),
+      );
     await sleep(systemTime, drainWaitMs ?? registration.drainWaitMs);
   }
 
   #deregister(): Promise<void> {
     this.#monitor?.stop();
-    this.#deregistration = this.#registrationLoop.close();
+    this.#isShuttingDown = true;
+    this.#deregistration = this.#registration?.close() ?? Promise.resolve();
     // If the application closed the server itself, there is nothing left for a signal to stop.
     if (this.#stopPromise === undefined) this.#removeSignalHandlers();
     return this.#deregistration;

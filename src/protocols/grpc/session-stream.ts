@@ -383,9 +383,6 @@ const OPERATIONS: {
   instances: { ...CATALOG_OPERATIONS.Instances, field: 'instances' },
   register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
   updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
-  reportCheck: SESSION_REGISTRATION_OPERATIONS.reportCheck,
-  removeCheck: SESSION_REGISTRATION_OPERATIONS.removeCheck,
-  setMaintenance: SESSION_REGISTRATION_OPERATIONS.setMaintenance,
   getSession: { ...SESSION_OPERATIONS.Get, field: 'getSession' },
   deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };

@@ -250,6 +250,14 @@ describe('reload', () => {
     await poll(read).toMatchObject([{ port: 80 }]);
   });
 
+  test('a service whose ID is in use registers once the ID is free', async () => {
+    const holder = await client.register('web', { address: '10.0.0.2', port: 80 }, { id: 'a' });
+    await agent.start([fileService('web')]);
+    await poll(getEvents).toEqual(['agent.registration_failed']);
+    await holder.close();
+    await poll(read).toMatchObject([{ address: '10.0.0.1' }]);
+  });
+
   test("an operator's deregistration is logged and stands until a reload", async () => {
     await agent.start([fileService('web')]);
     await poll(() => agent.countSynced()).toBe(1);

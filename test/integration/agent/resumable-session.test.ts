@@ -58,7 +58,7 @@ async function listSessions(client: Client) {
 }
 
 async function waitForState(registration: Registration, expected: string): Promise<void> {
-  for await (const state of registration.states()) if (state === expected) return;
+  for await (const { state } of registration.states()) if (state === expected) return;
   throw new Error(`the registration ended as ${registration.state}, not ${expected}`);
 }
 
@@ -319,12 +319,35 @@ describe('a registration', () => {
     },
   );
 
-  test('in maintenance mode is never UP while it registers', async () => {
+  test('with new protocol data registers again in place, with the rest of its update', async () => {
+    const { cluster, observer } = await setUp();
+    const options = { checks: [DB], maintenance: 'x', protocolData: toConsulData({ id: 'a' }) };
+    const registration = await register(cluster.connect(), 'a', options);
+    const { createRevision, incarnation } = registration.instance;
+    const desired = { address: '10.0.0.1', port: 80 };
+    const update = (id: string) =>
+      registration.update({ ...desired, protocolData: toConsulData({ id, tags: ['v2'] }) });
+    await expect(update('other')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(await list(observer)).toMatchObject([{ incarnation, state: 'DOWN' }]);
+    expect((await update('a')).incarnation).toBeGreaterThan(incarnation);
+    expect(await list(observer)).toMatchObject([{ createRevision, state: 'UP', checks: [DB] }]);
+    await observer.deregister('web', 'a');
+    await waitForState(registration, 'DEREGISTERED');
+  });
+
+  test('detects its address once an update omits it', async () => {
+    const { cluster } = await setUp();
+    const registration = await register(cluster.connect(), 'a');
+    expect(await registration.update({ port: 81 })).toMatchObject({ url: 'http://127.0.0.1:81' });
+  });
+
+  test('in maintenance mode takes one write, and is never UP while it registers', async () => {
     const { cluster, observer } = await setUp();
     const events = observer.watchInstances('web')[Symbol.asyncIterator]();
     await events.next();
     const registration = await register(cluster.connect(), 'a', { maintenance: 'x' });
     const { revision } = registration;
+    expect(revision).toBe(registration.instance.createRevision);
     for (let seen = 0; seen < revision; ) {
       const { value, done } = await events.next();
       expect(done).toBeFalsy();

@@ -123,7 +123,7 @@ describe('a registration', () => {
       const service = uniqueName('s');
       const registration = await client.register(service, { port: 1 }, { id: 'one' });
       await perform(service);
-      for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
+      for await (const { state } of registration.states()) if (state === 'DEREGISTERED') break;
       expect(registration.state).toBe('DEREGISTERED');
       expect(registration.reason).toEqual(errorWith('DEREGISTERED'));
       expect(registration.reason?.message).toMatchSnapshot();
@@ -152,7 +152,7 @@ describe('an override', () => {
     const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await client.admin.block(service, 'one', { actor: 'ada' });
-    for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
+    for await (const { state } of registration.states()) if (state === 'DEREGISTERED') break;
     expect((await client.instances(service)).instances).toEqual([]);
     const blockedAttempt = client.register(service, { port: 1 }, { id: 'one' });
     await expect(blockedAttempt).rejects.toMatchObject({ outcome: 'not-applied' });

@@ -2,8 +2,12 @@
  * The service catalog of the fake cluster. It tracks which session owns each instance ID, and
  * checks the incarnation or the owner on changes.
  */
+import type { ErrorCode } from '../../../src/model/errors.js';
 import type { FakeCluster, Operation, Outcome } from './fake-cluster.js';
 import { errorDetail } from './fake-messages.js';
+
+/** An instance with this tag is rejected, with the tag's value as the error code. */
+export const REJECT_TAG = 'reject-with';
 
 export interface FakeRegistration {
   readonly owner: number;
@@ -11,6 +15,7 @@ export interface FakeRegistration {
   state: number;
   /** The status of each check, by check ID. */
   checks?: Record<string, string>;
+  maintenance?: string | undefined;
 }
 
 export function applyToCatalog(
@@ -18,8 +23,10 @@ export function applyToCatalog(
   session: number,
   operation: Operation,
 ): Outcome {
-  const { register, transact } = operation;
+  const { register, updateInstance, transact } = operation;
   const revision = ++cluster.revision;
+  const code = (register ?? updateInstance?.instance)?.tags?.[REJECT_TAG];
+  if (code !== undefined) return { error: errorDetail(code as ErrorCode) };
   if (transact !== undefined) {
     const { path, owner } = transact.guards[0]!;
     if (owner !== cluster.catalog.get(path)?.owner) return { error: errorDetail('GUARD_FAILED') };
@@ -27,12 +34,11 @@ export function applyToCatalog(
     return { transact: { results: [], revision } };
   }
   if (register === undefined) return updateOrDeregister(cluster, operation);
-  const { service, id, state } = register;
+  const { service, id } = register;
   cluster.catalog.set(`/services/${service}/${id}`, {
     owner: session,
     incarnation: revision,
-    state,
-    checks: Object.fromEntries((register.checks ?? []).map(({ id, status }) => [id, status])),
+    ...toHealth(register),
   });
   const instance = {
     ...register,
@@ -45,18 +51,21 @@ export function applyToCatalog(
 }
 
 function updateOrDeregister({ catalog, revision }: FakeCluster, operation: Operation): Outcome {
-  const { updateInstance, reportCheck, deregister } = operation;
+  const { updateInstance, deregister } = operation;
   const spec = updateInstance?.instance;
-  const target = spec ?? reportCheck ?? deregister;
+  const target = spec ?? deregister;
   const path = `/services/${target?.service}/${target?.id}`;
   const registration = catalog.get(path);
-  const { incarnation = 0 } = updateInstance ?? reportCheck ?? deregister ?? {};
+  const { incarnation = 0 } = updateInstance ?? deregister ?? {};
   if (registration === undefined) return { error: errorDetail('NO_NODE') };
   if (incarnation > 0 && registration.incarnation !== incarnation)
     return { error: errorDetail('REPLACED') };
-  const check = reportCheck?.check;
-  if (check) registration.checks = { ...registration.checks, [check.id]: check.status };
-  else if (spec === undefined) catalog.delete(path);
-  else registration.state = spec.state;
+  if (spec === undefined) catalog.delete(path);
+  else Object.assign(registration, toHealth(spec));
   return { done: revision };
+}
+
+function toHealth({ state, checks = [], maintenance }: NonNullable<Operation['register']>) {
+  const statuses = Object.fromEntries(checks.map(({ id, status }) => [id, status]));
+  return { state, checks: statuses, maintenance };
 }

@@ -401,6 +401,7 @@ export const LAYERS: readonly Layer[] = [
       'lib/fs',
       'lib/time',
       'lib/system-random.ts',
+      'client/discovery/catalog-operations.ts',
       'protocols/consul/metadata.ts',
     ],
     types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client'],
@@ -466,7 +467,6 @@ export const LAYERS: readonly Layer[] = [
     imports: [
       ...CLI_IMPORTS,
       'protocols/listener-definitions.ts',
-      'integrations/servers/registration-loop.ts',
       'security',
       'server/diagnostics/process-limits.ts',
     ],

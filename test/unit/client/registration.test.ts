@@ -6,13 +6,16 @@ import { describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/client/core/connection.js';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
+import { DetectedAddress } from '../../../src/client/registration/address/address-detector.js';
+import { WAITING_CALLS_MAX } from '../../../src/client/registration/limits.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registration-manager.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asClusterId } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
+import { FIELD_DEFAULTS, type InstanceSpec } from '../../../src/model/instance.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
+import { REJECT_TAG } from '../../support/client/fake-catalog.js';
 import { firstChoice } from '../../support/client/test-time.js';
 import { spec } from '../../support/instance.js';
 import { MAX_RANDOM } from './health/fixtures.js';
@@ -49,12 +52,16 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       releaseConnection: (connection: Connection) => pool.release(connection),
       onEnded: () => undefined,
       registrations: [],
-      isDisconnected: () => links.state.value !== 'READY',
+      disconnectError: links.disconnectError,
+      defaults: FIELD_DEFAULTS,
+      // Every instance of these tests has an explicit address.
+      detectedAddress: new DetectedAddress(undefined as never),
     };
+    const { service, id, registeredAt, ...rest } = { ...SPEC, ...fields };
     return new ServiceRegistration(
       deps,
-      { ...SPEC, ...fields },
-      { takeover: false, static: false, checks: [] },
+      { fields: rest, checks: [], maintenance: undefined, protocolData: undefined },
+      { service, id, registeredAt, takeover: false, static: false },
     );
   };
   return { ...fixture, pool, register };
@@ -475,4 +482,193 @@ describe('after a call that never reached the log', () => {
   test.each(CODES)('a closed registration is removed despite %s', async (code) => {
     expect(await loseRequests(code, (registration) => registration.close())).toBeUndefined();
   });
+});
+
+const ENDPOINT = { address: SPEC.address, port: SPEC.port };
+const OVER_QUOTA = { [REJECT_TAG]: 'QUOTA_EXCEEDED' };
+
+/** Returns the instances of all register and update requests that the members have received. */
+function listWrites({ cluster }: Pick<ReturnType<typeof setUpPool>, 'cluster'>) {
+  return [...cluster.members.values()]
+    .flatMap(({ frames }) => frames.flatMap((frame) => frame.operations ?? []))
+    .flatMap((each) => (each.open ?? each).register ?? each.updateInstance?.instance ?? [])
+    .filter(({ id }) => id === SPEC.id);
+}
+
+function collectStatuses(registration: ServiceRegistration): string[] {
+  const statuses: string[] = [];
+  void (async () => {
+    for await (const { state, error } of registration.states())
+      statuses.push(error === undefined ? state : `${state} ${error.code}`);
+  })();
+  return statuses;
+}
+
+describe('the desired state', () => {
+  test('is written with one request, and not again if it is unchanged', async () => {
+    const fixture = await setUpRegistered();
+    const { cluster, time, registration } = fixture;
+    const desired = { ...ENDPOINT, weight: 7, checks: [FAILING], maintenance: 'kernel' };
+    const [instance] = await Promise.all([registration.update(desired), time.advance(10)]);
+    expect(instance).toMatchObject({ weight: 7, state: 'DOWN', checks: [FAILING] });
+    await registration.update(desired);
+    expect(listWrites(fixture)).toHaveLength(2);
+    await Promise.all([registration.update({ ...ENDPOINT, checks: [] }), time.advance(10)]);
+    expect(registration.instance).toMatchObject({ weight: 100, state: 'UP' });
+    expect(cluster.catalog.get(PATH)).toMatchObject({ checks: {}, maintenance: undefined });
+  });
+
+  test.each(['set', 'update'] as const)(
+    'changes if %s gets the same tags object again with other content',
+    async (method) => {
+      const fixture = await setUpRegistered();
+      const tags = { v: '1' };
+      for (const v of ['1', '2']) {
+        tags.v = v;
+        await Promise.all([
+          fixture.registration[method]({ ...ENDPOINT, tags }),
+          fixture.time.advance(10),
+        ]);
+      }
+      expect(listWrites(fixture)).toHaveLength(3);
+    },
+  );
+
+  test('takes one write at a time while the member hangs, and then only the latest', async () => {
+    const fixture = await setUpRegistered();
+    const { cluster, time, registration } = fixture;
+    cluster.member(A).isHung = true;
+    const calls = [];
+    for (let weight = 1; weight <= 20; weight++) {
+      calls.push(registration.set({ weight }));
+      await time.advance(10);
+    }
+    cluster.member(A).isHung = false;
+    await Promise.all([...calls, time.advance(100)]);
+    expect(listWrites(fixture).map(({ weight }) => weight)).toEqual([100, 1, 20]);
+  });
+
+  test('replaces a change whose call has timed out, which is never sent afterwards', async () => {
+    const fixture = await setUpRegistered();
+    const { cluster, time, registration } = fixture;
+    cluster.member(A).crash();
+    for (const weight of [1, 2])
+      await Promise.all([
+        captureError(registration.set({ weight }, { timeoutMs: 50 })),
+        time.advance(60),
+      ]);
+    cluster.member(A).isDown = false;
+    await time.advance(3_000);
+    expect(listWrites(fixture).map(({ weight }) => weight)).toEqual([100, 2]);
+  });
+
+  test('is written again if it returns to the confirmed state after an unknown outcome', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    cluster.member(A).isHung = true;
+    const timedOutCall = captureError(registration.setState('DRAINING', { timeoutMs: 100 }));
+    await Promise.all([timedOutCall, time.advance(110)]);
+    const call = registration.setState('UP');
+    cluster.member(A).isHung = false;
+    await Promise.all([call, time.advance(1_000)]);
+    expect(cluster.catalog.get(PATH)?.state).toBe(UP);
+  });
+
+  test('does not get a rejected change back when a later one is rejected too', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    cluster.member(A).isHung = true;
+    const first = captureError(registration.set({ tags: OVER_QUOTA }));
+    await time.advance(10);
+    const second = captureError(registration.set({ tags: { ...OVER_QUOTA, v: '2' } }));
+    cluster.member(A).isHung = false;
+    await time.advance(1_000);
+    expect([await first, await second]).toMatchObject(Array(2).fill({ outcome: 'not-applied' }));
+    expect([registration.isSynced, registration.error]).toEqual([true, undefined]);
+  });
+
+  test('keeps a check result that shares its write with a rejected change', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    const rejected = captureError(registration.set({ tags: OVER_QUOTA }));
+    await Promise.all([registration.reportCheck(FAILING), time.advance(100)]);
+    expect((await rejected).code).toBe('QUOTA_EXCEEDED');
+    expect(cluster.catalog.get(PATH)?.checks).toEqual({ db: 'critical' });
+  });
+
+  test('is retried with backoff while it is rejected, and does not block check results', async () => {
+    const fixture = await setUpRegistered();
+    const { cluster, time, registration } = fixture;
+    const statuses = collectStatuses(registration);
+    const rejected = captureError(registration.update({ ...ENDPOINT, tags: OVER_QUOTA }));
+    await time.advance(30_000);
+    expect((await rejected).code).toBe('QUOTA_EXCEEDED');
+    expect(listWrites(fixture).length).toBeLessThan(25);
+    await Promise.all([registration.reportCheck(FAILING), time.advance(100)]);
+    expect(cluster.catalog.get(PATH)?.checks).toEqual({ db: 'critical' });
+    await Promise.all([registration.update(ENDPOINT), time.advance(100)]);
+    expect(statuses).toEqual(['REGISTERED', 'REGISTERED QUOTA_EXCEEDED', 'REGISTERED']);
+  });
+
+  test('takes a change although too many calls are waiting', async () => {
+    const { time, registration } = await setUpRegistered();
+    const calls = Array.from({ length: WAITING_CALLS_MAX }, () => registration.set({ weight: 1 }));
+    const error = await captureError(registration.set({ weight: 2 }));
+    expect(error).toMatchObject({ code: 'OVERLOADED', outcome: 'unknown' });
+    await Promise.all([...calls, time.advance(100)]);
+    expect(registration.instance.weight).toBe(2);
+  });
+});
+
+describe('a first attempt that is retried', () => {
+  test('reports its error, and registers the latest state when a member is reachable', async () => {
+    const fixture = setUpPool();
+    const { cluster, time, register } = fixture;
+    cluster.member(A).isDown = true;
+    const registration = register();
+    const statuses = collectStatuses(registration);
+    const ready = registration.start({ retry: 'transient', timeoutMs: 100 });
+    await time.advance(1_000);
+    await Promise.all([captureError(registration.set({ weight: 7 })), time.advance(10_000)]);
+    cluster.member(A).isDown = false;
+    await Promise.all([ready, time.advance(30_000)]);
+    expect(statuses).toEqual(['REGISTERING', 'REGISTERING UNAVAILABLE', 'REGISTERED']);
+    expect(listWrites(fixture).map(({ weight }) => weight)).toEqual([7]);
+  });
+
+  test('leaves nothing behind if it is closed after an unknown outcome', async () => {
+    const { cluster, time, register } = await setUpShared();
+    cluster.member(A).isHung = true;
+    const registration = register();
+    const ready = captureError(registration.start({ retry: 'transient', timeoutMs: 100 }));
+    await time.advance(1_000);
+    await registration.drain();
+    cluster.member(A).isHung = false;
+    await time.advance(10_000);
+    expect((await ready).code).toBe('CLOSED');
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
+  });
+
+  test.each([
+    ['transient', 'FAILED'],
+    ['always', 'REGISTERING'],
+  ] as const)('with %s is %s after a rejection', async (retry, state) => {
+    const { time, register } = setUpPool();
+    const registration = register({ tags: { [REJECT_TAG]: 'DENIED' } });
+    const statuses = collectStatuses(registration);
+    registration.start({ retry }).catch(() => undefined);
+    await time.advance(10_000);
+    expect(statuses).toEqual(['REGISTERING', `${state} DENIED`]);
+    await Promise.allSettled([registration.update(ENDPOINT), time.advance(10)]);
+    expect(registration.state).toBe(retry === 'always' ? 'REGISTERED' : 'FAILED');
+  });
+});
+
+test('the state stream reports a lost connection before the session is suspended', async () => {
+  const { cluster, time, registration } = await setUpRegistered();
+  const statuses = collectStatuses(registration);
+  await time.advance(10);
+  cluster.member(A).crash();
+  await time.advance(100);
+  expect(statuses.at(-1)).toBe('REGISTERED UNAVAILABLE');
+  cluster.member(A).isDown = false;
+  await time.advance(2_000);
+  expect(statuses.at(-1)).toBe('REGISTERED');
 });

@@ -7,7 +7,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
-import { isTransient } from '../../../client/registration/id-claim.js';
 import { instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
 import { count, describeDuration } from '../../../format/units.js';
 import { exponentialDelayMs } from '../../../lib/backoff.js';
@@ -25,6 +24,7 @@ import {
   MASS_DISCONNECT_SHARE,
 } from '../../../model/limits.js';
 import { childPath } from '../../../model/path.js';
+import { isTransient } from '../../../model/registration-errors.js';
 import { describeFailure, EXIT, Failure } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { note, printable, printFailure, printLine } from '../../output.js';

@@ -5,20 +5,14 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
-import type {
-  Client,
-  ClientLogger,
-  Instance,
-  InstancePatch,
-  Registration,
-} from '../../../client/index.js';
+import type { Client, Instance, InstancePatch, Registration } from '../../../client/index.js';
 import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
-import { RegistrationLoop } from '../../../integrations/servers/registration-loop.js';
 import { isLoopback } from '../../../lib/net/address.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { PeriodicCheck } from '../../../model/periodic-check.js';
+import { messageWithoutCode } from '../../../rpc/error-conversion.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';
@@ -169,7 +163,7 @@ async function registerExistingServer(
   const registration = await client.register(service, target, options);
   const isStatic = options.static === true;
   if (!isStatic || reportHealth !== undefined)
-    return keepRegistered(client, registration, isStatic, reportHealth);
+    return keepRegistered(registration, isStatic, reportHealth);
   const hint = `\`rollcall deregister ${service}/${registration.id}\``;
   printLine(`${describeRegistered(registration)}; stays until ${hint}`);
 }
@@ -202,7 +196,6 @@ async function createCheckReporter(
  * process exits.
  */
 async function keepRegistered(
-  client: Client,
   registration: Registration,
   isStatic: boolean,
   reportHealth: HealthReporter | undefined,
@@ -214,7 +207,7 @@ async function keepRegistered(
   // a signal immediately.
   printLine(`${describeRegistered(registration)}; ${stopHint}`);
   registration.signal.addEventListener('abort', () => stopController.abort(), { once: true });
-  void logStateChanges(client, registration, stopController.signal);
+  void logStateChanges(registration, stopController.signal);
   void reportHealth?.(registration, stopController.signal);
   await keepAliveUntilAbort(stopController.signal);
   removeSignalHandlers();
@@ -256,11 +249,8 @@ async function runAndRegister(
   reportHealth: HealthReporter | undefined,
 ): Promise<ProgramExit> {
   const { service, target, options } = registerArgs;
-  const registrationLoop = new RegistrationLoop({
-    register: (overrides) => client.register(service, target, { ...options, ...overrides }),
-    log: createStderrLogger(service),
-  });
-  const rejectionSignal = await awaitInitialResponse(registrationLoop);
+  const registration = await client.register(service, target, { ...options, retry: 'transient' });
+  const rejectionSignal = await awaitInitialResponse(registration);
   const doneController = new AbortController();
   const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;
   const reportState =
@@ -268,11 +258,11 @@ async function runAndRegister(
     createPortReporter(hasExplicitAddress, (instance) =>
       resolveListenAddress(instance, registerArgs),
     );
-  void registrationLoop.registered.then(
-    async (registration) => {
+  void registration.ready().then(
+    async () => {
       const { instance, revision } = registration;
       logRegistration(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
-      void logStateChanges(client, registration, doneController.signal);
+      void logStateChanges(registration, doneController.signal);
       await reportState(registration, doneController.signal);
     },
     () => undefined,
@@ -283,14 +273,13 @@ async function runAndRegister(
     beforeTerminate: async (signal) => {
       note(`rollcall: ${service}: ${signal}: draining`);
       doneController.abort();
-      await drain(registrationLoop);
+      await drain(registration);
     },
   });
   doneController.abort();
-  await deregisterWithTimeout(registrationLoop);
+  await deregisterWithTimeout(registration);
   if (rejectionSignal.aborted) throw rejectionSignal.reason;
-  const outcome =
-    registrationLoop.registration === undefined ? 'was never registered' : 'deregistered';
+  const outcome = registration.revision === 0 ? 'was never registered' : 'deregistered';
   note(
     `rollcall: ${service}: ${outcome}, ${commandLine[0]} exited with ${programExit.signal ?? programExit.code}`,
   );
@@ -298,89 +287,78 @@ async function runAndRegister(
 }
 
 /**
- * Starts the registration, and resolves once it succeeds, the cluster proves unreachable, or the
+ * Resolves once the first registration attempt succeeds, the cluster proves unreachable, or the
  * wait times out. Throws if the cluster rejects it in that time; a slower rejection of the first
  * attempt aborts the returned signal instead. If the cluster was unreachable at first, the wrapped
  * command keeps running.
  */
-async function awaitInitialResponse(registrationLoop: RegistrationLoop): Promise<AbortSignal> {
+async function awaitInitialResponse(registration: Registration): Promise<AbortSignal> {
   const rejectionController = new AbortController();
-  const firstAttempt = registrationLoop.start(false);
+  const firstAttempt = awaitFirstAttempt(registration);
   firstAttempt.catch((error: unknown) => rejectionController.abort(error));
   await withTimeout(systemTime, INITIAL_RESPONSE_MS, firstAttempt);
   return rejectionController.signal;
+}
+
+/** Rejects if the cluster rejects the first attempt. The failure of a later one is only logged. */
+async function awaitFirstAttempt(registration: Registration): Promise<void> {
+  const log = (text: string, { message }: Error) =>
+    note(`rollcall: ${registration.service}: ${text}: ${message}`);
+  for await (const { state, error } of registration.states()) {
+    if (registration.revision > 0) return;
+    if (error === undefined) continue;
+    if (state === 'FAILED') throw error;
+    log('not registered yet: serving anyway and retrying', error);
+    return void registration.ready().catch((reason: Error) => {
+      if (registration.state === 'FAILED')
+        log('registration was rejected: serving without it', reason);
+    });
+  }
 }
 
 /**
  * Marks the instance as DRAINING, then waits for the delay that the cluster specifies, so that
  * clients that poll the catalog notice before the server stops.
  */
-async function drain(registrationLoop: RegistrationLoop): Promise<void> {
-  const registration = await withTimeout(systemTime, DRAIN_MS_MAX, registrationLoop.drain());
-  if (registration !== undefined) await sleep(registration.drainWaitMs);
+async function drain(registration: Registration): Promise<void> {
+  if (registration.revision === 0) return deregisterWithTimeout(registration);
+  try {
+    await registration.setState('DRAINING', { timeoutMs: DRAIN_MS_MAX });
+  } catch (error) {
+    logRegistration(registration, `could not be marked as DRAINING: ${(error as Error).message}`);
+    // Callers of an instance that has just been deregistered still need time to be notified.
+    if (!registration.signal.aborted) return;
+  }
+  await sleep(registration.drainWaitMs);
 }
 
-/** Returns a logger that prints the registration's background activity to stderr. */
-function createStderrLogger(service: string): ClientLogger {
-  const log = (fields: object, message: string): void => {
-    const { error } = fields as { readonly error?: Error };
-    note(`rollcall: ${service}: ${message}${error === undefined ? '' : `: ${error.message}`}`);
-  };
-  return { debug: () => undefined, info: log, warn: log, error: log };
-}
-
-const ERROR_POLL_MS = 1_000;
 const TERMINAL_STATES: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
 
-/** Logs the state changes of a registration until `signal` aborts. Never rejects. */
-async function logStateChanges(
-  client: Client,
-  registration: Registration,
-  signal: AbortSignal,
-): Promise<void> {
-  let wasUnregistered = false;
-  let errorLogger: Disposable | undefined;
-  try {
-    for await (const state of registration.states({ signal })) {
-      if (signal.aborted) break;
-      if (state === 'REGISTERED' && wasUnregistered)
-        logRegistration(registration, 'is registered again');
-      if (state === 'REGISTERING')
-        logRegistration(registration, 'may have been deregistered; retrying');
-      if (TERMINAL_STATES.has(state)) logRegistration(registration, describeEnd(registration));
-      if (state === 'SUSPENDED') errorLogger ??= logConnectionErrors(client, registration);
-      else if (state !== 'REGISTERING') errorLogger = void errorLogger?.[Symbol.dispose]();
-      wasUnregistered = state !== 'REGISTERED';
-    }
-  } catch (error) {
-    if (!signal.aborted) logRegistration(registration, String(error));
-  } finally {
-    errorLogger?.[Symbol.dispose]();
-  }
-}
+/** Maximum number of distinct reasons that are logged for one interruption of a registration. */
+const LOGGED_REASONS_MAX = 16;
 
 /**
- * Logs why the registration cannot be renewed, each distinct reason once, so that an expired token
- * is not mistaken for a network failure.
+ * Logs the state changes of a registration until `signal` aborts. While it is interrupted, each
+ * distinct reason is logged once, so that an expired token is not mistaken for a network failure.
  */
-function logConnectionErrors(client: Client, registration: Registration): Disposable {
+async function logStateChanges(registration: Registration, signal: AbortSignal): Promise<void> {
+  const log = (text: string) => logRegistration(registration, text);
   const loggedReasons = new Set<string>();
-  const logNewErrors = (): void => {
-    const { state, endpoints } = client.describe();
-    const reasons = endpoints.flatMap(({ lastError }) => lastError ?? []);
-    const isConnected = state === 'READY' || reasons.length === 0;
-    const currentReasons = isConnected ? ['the cluster has not confirmed it'] : reasons;
-    const newReasons = [...new Set(currentReasons)].filter((reason) => !loggedReasons.has(reason));
-    for (const reason of newReasons) loggedReasons.add(reason);
-    if (newReasons.length > 0)
-      logRegistration(
-        registration,
-        `cannot renew its registration: ${newReasons.join('; ')}; retrying`,
-      );
-  };
-  logNewErrors();
-  const timer = setInterval(logNewErrors, ERROR_POLL_MS).unref();
-  return { [Symbol.dispose]: () => clearInterval(timer) };
+  let previousState = 'REGISTERED';
+  for await (const { state, error } of registration.states({ signal })) {
+    if (signal.aborted) break;
+    if (TERMINAL_STATES.has(state)) log(describeEnd(registration));
+    if (state === 'REGISTERED' && state !== previousState) log('is registered again');
+    if (state === 'REGISTERING' && state !== previousState)
+      log('may have been deregistered; retrying');
+    previousState = state;
+    if (state === 'REGISTERED') loggedReasons.clear();
+    if (state !== 'SUSPENDED' && (state !== 'REGISTERING' || error === undefined)) continue;
+    const reason = error ? messageWithoutCode(error) : 'the cluster has not confirmed it';
+    if (loggedReasons.has(reason) || loggedReasons.size >= LOGGED_REASONS_MAX) continue;
+    loggedReasons.add(reason);
+    log(`cannot renew its registration: ${reason}; retrying`);
+  }
 }
 
 function logRegistration(registration: Registration, text: string): void {
@@ -397,7 +375,7 @@ const LEAVE_MS_MAX = 2_000;
  * Deregisters gracefully, but with a timeout: if the cluster does not respond, the instance is
  * removed when the session's grace period expires. Never rejects.
  */
-async function deregisterWithTimeout(registration: { close(): Promise<void> }): Promise<void> {
+async function deregisterWithTimeout(registration: Registration): Promise<void> {
   await withTimeout(systemTime, LEAVE_MS_MAX, registration.close()).catch(() => {});
 }
 

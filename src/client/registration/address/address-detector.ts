@@ -200,35 +200,41 @@ const REDETECT_INTERVAL_MS = 60_000;
 const DETECT_TIMEOUT_MS = 2_000;
 
 /**
- * Keeps a registration's auto-detected address up to date. The address is detected again if the
+ * Detects a registration's address and keeps it up to date. The address is detected again if the
  * host loses it (DHCP, VPN, restored image). A guessed or loopback address is also rechecked,
  * because the cluster may have gained members on other hosts. Checks run on every reconnect and
  * every few seconds.
  */
 export class DetectedAddress {
   readonly #deps: DetectedAddressDeps;
-  #choice: AddressChoice;
-  #detectedAtMs: number;
+  #choice: AddressChoice | undefined;
+  #detectedAtMs = 0;
   /** The most recently logged error message, to avoid logging it repeatedly. */
   #lastWarning = '';
 
-  constructor(deps: DetectedAddressDeps, addressChoice: AddressChoice) {
+  constructor(deps: DetectedAddressDeps) {
     this.#deps = deps;
-    this.#choice = addressChoice;
-    this.#detectedAtMs = deps.time.nowMs();
   }
 
-  get reason(): string {
-    return this.#choice.reason;
+  /** The address and the reason for it, or undefined until `detect` has succeeded. */
+  get choice(): AddressChoice | undefined {
+    return this.#choice;
+  }
+
+  /** Detects the address for the first time. Rejects if no member responds or no address fits. */
+  async detect(options: CallOptions): Promise<void> {
+    const { addressDetector, boundAddress, time } = this.#deps;
+    this.#choice = await addressDetector.detect(boundAddress, options);
+    this.#detectedAtMs = time.nowMs();
   }
 
   /**
-   * Returns the address, detecting it again if necessary. Keeps the previous address if detection
-   * fails or can only guess.
+   * Detects the address again if necessary. Keeps the previous address if detection fails or can
+   * only guess.
    */
-  async refresh(): Promise<string> {
+  async refresh(): Promise<void> {
     const { addressDetector, boundAddress, time } = this.#deps;
-    if (!this.#isLost && !this.#isUncertain) return this.#choice.address;
+    if (!this.#isLost && !this.#isUncertain) return;
     this.#detectedAtMs = time.nowMs();
     try {
       const newChoice = await addressDetector.detect(boundAddress, {
@@ -238,7 +244,6 @@ export class DetectedAddress {
     } catch (error) {
       this.#warnUnreachable(error);
     }
-    return this.#choice.address;
   }
 
   /** Calls `onCheckDue` whenever the address should be checked again. */
@@ -266,11 +271,13 @@ export class DetectedAddress {
   }
 
   get #isLost(): boolean {
-    return !this.#deps.addressDetector.isLocalAddress(this.#choice.address);
+    const choice = this.#choice;
+    return choice !== undefined && !this.#deps.addressDetector.isLocalAddress(choice.address);
   }
 
   get #isUncertain(): boolean {
-    return this.#choice.isGuess === true || isLoopback(this.#choice.address);
+    const choice = this.#choice;
+    return choice !== undefined && (choice.isGuess === true || isLoopback(choice.address));
   }
 
   /**
@@ -280,7 +287,7 @@ export class DetectedAddress {
   #warnUnreachable(error: unknown): void {
     if (!isRollcallError(error, 'INVALID_ARGUMENT') || error.message === this.#lastWarning) return;
     this.#lastWarning = error.message;
-    const { address } = this.#choice;
+    const address = this.#choice?.address;
     this.#deps.log.warn({ address, error }, 'clients on other machines cannot reach this server');
   }
 }

@@ -196,7 +196,7 @@ describe('a registered server', () => {
       { port: 1 },
       { ...sameIdOptions, takeover: true },
     );
-    for await (const state of first.states()) if (state === 'REPLACED') break;
+    for await (const { state } of first.states()) if (state === 'REPLACED') break;
     expect(first.signal.aborted).toBe(true);
     expect(second.instance.incarnation).toBeGreaterThan(first.instance.incarnation);
     const { instances } = await firstClient.instances(service);
@@ -208,7 +208,7 @@ describe('a registered server', () => {
     const service = uniqueName('web');
     const registration = await client.register(service, { port: 1 });
     await client.deregister(service, registration.id);
-    for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
+    for await (const { state } of registration.states()) if (state === 'DEREGISTERED') break;
     expect((await client.instances(service)).instances).toEqual([]);
   });
 

@@ -107,7 +107,7 @@ test('the SDK resumes a registration after its member has hung for longer than t
   const states: string[] = [];
   cluster.signal(name, 'SIGSTOP');
   onTestFinished(() => cluster.signal(name, 'SIGCONT'));
-  for await (const state of registration.states()) {
+  for await (const { state } of registration.states()) {
     if (states.length > 0 && state === 'REGISTERED') break;
     if (state === 'REGISTERING') cluster.signal(name, 'SIGCONT');
     states.push(state);

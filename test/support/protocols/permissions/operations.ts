@@ -112,7 +112,7 @@ const CATALOG_OPERATIONS: Record<string, Operation> = {
       id: `${name}-ended`,
     });
     await admin.deregister('web', registration.id);
-    for await (const state of registration.states()) if (state === 'DEREGISTERED') return;
+    for await (const { state } of registration.states()) if (state === 'DEREGISTERED') return;
     throw new Error(`the deregistration was not received; state is ${registration.state}`);
   },
   'register without a session': async ({ client, name }) =>
