@@ -228,7 +228,7 @@ export interface Registration extends AsyncDisposable {
   reportCheck(check: CheckUpdate, options?: CallOptions): Promise<Instance>;
   /**
    * Removes a check that was reported earlier, and resolves with the updated instance. An unknown
-   * ID changes nothing. A periodic check adds itself again with its next result.
+   * ID changes nothing. A periodic check adds itself again when its status next changes.
    */
   removeCheck(id: string, options?: CallOptions): Promise<Instance>;
   /**

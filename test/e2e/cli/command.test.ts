@@ -195,8 +195,8 @@ describe('waiting for and looking up instances', () => {
       '10s',
     ];
     expect((await processes.run(...waitForMissingArgs)).code).toBe(0);
-    for (const command of ['instances', 'callers', 'url', 'call']) {
-      expect((await processes.run(command, 'stoer')).err).toMatch(/stoer.*\bstore\b/s);
+    for (const command of ['instances', 'services callers', 'url', 'call']) {
+      expect((await processes.run(...command.split(' '), 'stoer')).err).toMatch(/stoer.*\bstore\b/s);
     }
     const set = await processes.run('services', 'set', 'stoer', '--expect', '3');
     expect(set.err).toMatch(/stoer.*\bstore\b/s);
