@@ -8,7 +8,7 @@ import {
   TokenAuthenticator,
   type TokenAuthenticatorOptions,
 } from '../security/auth/token-authenticator.js';
-import type { Service } from '../server/member-api.js';
+import type { MemberApi } from '../server/member-api.js';
 import { CatalogCache } from './cache/catalog-cache.js';
 import { createFaultHandler, type FaultHandler } from './fault-isolation.js';
 import { SharedTicker } from './shared-ticker.js';
@@ -28,7 +28,7 @@ export interface ApiContext {
 
 export interface ApiContextOptions
   extends Pick<TokenAuthenticatorOptions, 'metrics' | 'ownerHash'> {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly logger: Logger;
   readonly time: Time;
 }

@@ -19,7 +19,7 @@ import { CALLS_INSTANCE_MINUTES, CALLS_MINUTES, CALLS_ROWS_MAX } from '../model/
 import { validateName } from '../model/path.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import { fromSplitCallsMessage } from '../rpc/proto-conversions.js';
-import type { Service } from '../server/member-api.js';
+import type { MemberApi } from '../server/member-api.js';
 import { fanOutToMembers, type RequestContext } from './member-fanout.js';
 
 const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;
@@ -28,7 +28,7 @@ const FAN_OUT_MS_MAX = 1_500;
 
 export async function getCallStats(
   { service: name, minutes: requestedMinutes, localOnly, trendsUntil }: wire.CallsRequest,
-  { service }: { readonly service: Service },
+  { service }: { readonly service: MemberApi },
   { principal, timeoutMs }: RequestContext,
 ): Promise<Outgoing<wire.CallsResponse> | RollcallError> {
   const validationError = name === '' ? undefined : validateName(name);

@@ -22,7 +22,7 @@ import {
   toSettingsMessage,
   toStateEnum,
 } from '../rpc/proto-conversions.js';
-import type { Service } from '../server/member-api.js';
+import type { MemberApi } from '../server/member-api.js';
 import type { Principal } from './member-fanout.js';
 import {
   createMemberNameLookup,
@@ -84,7 +84,7 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
  */
 export function getDrainWaitMs(
   { service, state }: { readonly service: string; readonly state: number },
-  readers: Service['readers'],
+  readers: MemberApi['readers'],
   principal: Principal,
 ): number {
   return state === toStateEnum('DRAINING')

@@ -6,14 +6,14 @@
 
 import type { Logger, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
-import type { Attachment, AttachOptions, Service, Sink } from '../server/member-api.js';
+import type { Attachment, AttachOptions, MemberApi, Sink } from '../server/member-api.js';
 
 /** Logs an unexpected error and returns the error to send to the client. */
 export type FaultHandler = (error: unknown) => RollcallError;
 
 /** The dependencies of code that serves client calls. */
 export interface CallContext {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly onFault: FaultHandler;
   readonly deps: Time;
 }

@@ -12,7 +12,7 @@ import { NO_INDEX } from '../model/id-types.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { ROOT } from '../model/path.js';
 import type { Outgoing } from '../rpc/message-types.js';
-import type { Attachment, Delivery, Request, Service } from '../server/member-api.js';
+import type { Attachment, Delivery, MemberApi, Request } from '../server/member-api.js';
 import type { Query } from '../server/read-query-types.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal, RequestContext } from './member-fanout.js';
@@ -84,7 +84,7 @@ type WithLocalClient = (
 ) => Promise<unknown>;
 
 export class LocalClient implements CallSink {
-  readonly #service: Service;
+  readonly #service: MemberApi;
   readonly #principal: Principal;
   readonly #attachment: Attachment;
   readonly #clock: Clock;

@@ -6,7 +6,7 @@ import type * as wire from '../gen/index.js';
 import { fromErrorDetail } from '../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
 import { codec, services } from '../rpc/service-definitions.js';
-import type { AttachOptions, Service } from '../server/member-api.js';
+import type { AttachOptions, MemberApi } from '../server/member-api.js';
 
 type ClusterMethod = Exclude<keyof wire.Services['Cluster'], 'Backup'>;
 export type RequestOf<MethodName extends ClusterMethod> =
@@ -39,7 +39,7 @@ export interface RequestContext {
  * that are known to be unreachable, or for any member longer than `timeoutMs`.
  */
 export async function fanOutToMembers<MethodName extends ClusterMethod>(
-  service: Service,
+  service: MemberApi,
   {
     name,
     request,

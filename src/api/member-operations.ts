@@ -16,7 +16,7 @@ import { HIDDEN_COUNTS, resolveNamespaceRoot } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
 import { toWireMs } from '../rpc/proto-conversions.js';
-import type { MemberDiagnosticsProvider, Service } from '../server/member-api.js';
+import type { MemberApi, MemberDiagnosticsProvider } from '../server/member-api.js';
 import { getCallStats } from './call-stats.js';
 import { type CLUSTER_OPERATIONS, UTF8_BYTES_PER_CHAR_MAX } from './cluster-operations.js';
 import { LARGEST_NODES_MAX } from './limits.js';
@@ -24,7 +24,7 @@ import type { Principal, RequestContext } from './member-fanout.js';
 import { createMemberNameLookup } from './operation.js';
 
 export interface MemberContext {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly deps: { wallMs(): number };
   readonly tls?: ProtocolTlsConfig | undefined;
   readonly diagnostics?: ProtocolContext['diagnostics'];
@@ -57,7 +57,7 @@ const CLUSTER_SCOPE_REASON =
 export function checkPermission(
   requiredPermission: RequiredPermission,
   principal: Principal,
-  { access }: Pick<Service, 'access'>,
+  { access }: Pick<MemberApi, 'access'>,
 ): RollcallError | undefined {
   const root = resolveNamespaceRoot(principal);
   if (requiredPermission === 'anyRole')
@@ -79,7 +79,7 @@ export function checkPermission(
 export function authorize(
   requiredPermission: RequiredPermission,
   principal: Principal,
-  service: Pick<Service, 'access'>,
+  service: Pick<MemberApi, 'access'>,
   onDecision: (error: RollcallError | undefined) => void,
 ): void {
   if (checkPermission(requiredPermission, principal, service) === undefined)

@@ -16,9 +16,9 @@ import { formatRejection } from '../rpc/error-conversion.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
 import type {
   Delivery,
+  MemberApi,
   ReadRequest,
   Request,
-  Service,
   WriteRequest,
 } from '../server/member-api.js';
 import type { Query, QueryResult } from '../server/read-query-types.js';
@@ -52,7 +52,7 @@ export type RequestBuilder<Message> = (
 export type ResponseBuilder<Response> = (
   delivery: SuccessDelivery,
   responseContext: never,
-  service: Service,
+  service: MemberApi,
   principal: Principal,
 ) => Outgoing<Response> | RollcallError;
 
@@ -128,7 +128,7 @@ export function readOperation<Type extends QueryResult['type'], Message extends 
   toResponse: (
     result: QueryResult & { readonly type: Type },
     message: Message,
-    service: Service,
+    service: MemberApi,
     principal: Principal,
   ) => Outgoing<Response> | RollcallError,
   getPageCursor: (message: Message) => number = () => 0,
@@ -270,7 +270,9 @@ function createDeniedError(detail: string): RollcallError {
  * Returns a function that maps a member ID to its name, or to the ID itself if that member has been
  * removed.
  */
-export function createMemberNameLookup(service: Pick<Service, 'members'>): (id: string) => string {
+export function createMemberNameLookup(
+  service: Pick<MemberApi, 'members'>,
+): (id: string) => string {
   const names = new Map(service.members().map(({ status }) => [status.id as string, status.name]));
   return (id) => names.get(id) ?? id;
 }

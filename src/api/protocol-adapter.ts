@@ -9,8 +9,8 @@ import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
 import type {
   AccessChecker,
   ManagedInstanceObserver,
+  MemberApi,
   MemberDiagnosticsProvider,
-  Service,
 } from '../server/member-api.js';
 import type { Metrics } from '../server/metrics/metrics.js';
 import type { ApiContext } from './api-context.js';
@@ -38,7 +38,7 @@ export interface ProtocolTlsConfig {
 
 export interface ProtocolContext {
   /** The member. Its requests go to `namespace`, if that is set. */
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly api: ApiContext;
   /** The namespace of all clients of this listener, for a protocol that cannot name one. */
   readonly namespace?: string | undefined;
@@ -115,7 +115,7 @@ export type MemberTask = (context: MemberTaskContext) => Cancel;
  * Wraps the service so that all requests use one namespace. Used for protocols that cannot express
  * namespaces.
  */
-export function scopeToNamespace(service: Service, namespace: string): Service {
+export function scopeToNamespace(service: MemberApi, namespace: string): MemberApi {
   const root = toNamespaceRoot(namespace);
   const { access } = service;
   const scopedAccess: AccessChecker = {

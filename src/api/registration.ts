@@ -28,7 +28,7 @@ import {
   toHealthSpec,
 } from '../model/instance-extension.js';
 import { fromStateEnum } from '../rpc/proto-conversions.js';
-import type { Service } from '../server/member-api.js';
+import type { MemberApi } from '../server/member-api.js';
 import type { CallerInfo } from './operation.js';
 
 /**
@@ -38,7 +38,7 @@ import type { CallerInfo } from './operation.js';
  */
 export function resolveClientAddress(
   address: string,
-  service: Pick<Service, 'members' | 'status'>,
+  service: Pick<MemberApi, 'members' | 'status'>,
 ): string {
   if (!isLoopback(address)) return address;
   const hosts = service.members().map(({ status }) => extractHost(status.clientAddress));

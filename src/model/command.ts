@@ -481,7 +481,7 @@ export interface OpenSession {
   /** SHA-256 of the client's secret. */
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
-  /** Grace period after a disconnect, or 0 for none (contract 6). */
+  /** Grace period after a disconnect, or 0 for none (guarantees, section 6). */
   readonly graceMs: number;
   /** A human-readable description supplied by the client. */
   readonly label: string;
@@ -528,7 +528,7 @@ export interface DetachSession {
   readonly epoch: number;
   /**
    * The term in which the leader proposed this command. It is a no-op unless its log entry has the
-   * same term (contract S4).
+   * same term (guarantee S4).
    */
   readonly term: Term;
 }

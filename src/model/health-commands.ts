@@ -61,7 +61,7 @@ export interface ExpireCheck {
   readonly checkId: string;
   /** The revision of the check's last write. The command is a no-op if it was written since. */
   readonly revision: Revision;
-  /** The command is a no-op unless its log entry has this term (contract S4). */
+  /** The command is a no-op unless its log entry has this term (guarantee S4). */
   readonly term: Term;
   readonly action: 'timeout' | 'deregister';
 }

@@ -105,8 +105,8 @@ export const SESSION_SECRET_BYTES_MIN = 16;
 export const SESSION_SECRET_BYTES_MAX = 64;
 /**
  * If at least this fraction of the sessions with a disconnect grace period disconnect at once, a
- * network failure is assumed, and they get their full timeout instead of the grace period (contract
- * 6).
+ * network failure is assumed, and they get their full timeout instead of the grace period
+ * (guarantees, section 6).
  */
 export const MASS_DISCONNECT_SHARE = 0.3;
 /**
@@ -116,7 +116,7 @@ export const MASS_DISCONNECT_SHARE = 0.3;
 export const MASS_DISCONNECT_SESSIONS_MIN = 20;
 /**
  * Maximum time by which overload postpones the expiry of a session or a TTL, so that a flood cannot
- * keep dead instances listed (contract S19).
+ * keep dead instances listed (guarantee S19).
  */
 export const EXPIRY_POSTPONEMENT_MS_MAX = 30_000;
 /**

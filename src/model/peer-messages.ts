@@ -105,7 +105,7 @@ export interface SessionReport {
 /**
  * The leader's reply to a session report. The leader sends it only after a quorum has confirmed its
  * leadership since it recorded the report. Only then may the member acknowledge the reported
- * heartbeats to its clients (contract 5).
+ * heartbeats to its clients (guarantees, section 5).
  */
 export interface SessionReportReply {
   readonly type: 'sessionReportReply';

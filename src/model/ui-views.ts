@@ -272,7 +272,7 @@ export interface CallerRow {
  * The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone`, `from` and
  * `links=true`.
  */
-export interface ServiceView extends WithViewMetadata {
+export interface ServicePageView extends WithViewMetadata {
   readonly service: ServiceRow;
   /** Present if the query has `graphs=true`. */
   readonly graphs?: ServiceGraphs;
@@ -462,7 +462,7 @@ export interface SearchView extends WithViewMetadata {
 export interface Views {
   readonly overview: OverviewView;
   readonly services: ServicesView;
-  readonly service: ServiceView;
+  readonly service: ServicePageView;
   readonly hosts: HostsView;
   readonly host: HostView;
   readonly tree: TreeView;

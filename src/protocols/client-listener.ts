@@ -11,7 +11,7 @@ import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
 import { overloadedError, type RollcallError } from '../model/errors.js';
 import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
 import type { AdmittedConnection } from '../server/connection-limiter.js';
-import type { AccessChecker, Service } from '../server/member-api.js';
+import type { AccessChecker, MemberApi } from '../server/member-api.js';
 import { type AcceptedConnection, TlsMux, type TlsMuxOptions } from './tls-mux.js';
 
 export interface Client extends AcceptedConnection {
@@ -34,7 +34,7 @@ export interface ListenerOptions extends Pick<TlsMuxOptions, 'protocols'> {
 }
 
 export interface ListenerDeps extends Pick<ProtocolContext, 'listen' | 'tls' | 'logger' | 'time'> {
-  readonly service: Pick<Service, 'connections'> & {
+  readonly service: Pick<MemberApi, 'connections'> & {
     readonly access: Pick<AccessChecker, 'isOperator'>;
   };
   readonly metrics: Pick<ProtocolMetrics, 'plaintext'>;

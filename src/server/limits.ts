@@ -5,7 +5,10 @@
 export const POINT_READS_MAX = 10_000;
 
 // ---- Limits on session heartbeats and expiry ----
-/** Streams become STALE when the leader's last confirmation is older than this (contract 8). */
+/**
+ * Streams become STALE when the leader's last confirmation is older than this (guarantees, section
+ * 8).
+ */
 export const CONFIRMATION_AGE_MS_MAX = 1_500;
 /**
  * A log disk hangs if it completes no write for this long, however slow the other disks are. It is

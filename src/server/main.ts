@@ -47,7 +47,7 @@ import { createSelfCheck } from './diagnostics/self-check.js';
 import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
 import { Fenced, FencingLimit } from './integrity/divergence-detection.js';
 import { type AssembledMember, assembleMember } from './member.js';
-import type { Service } from './member-api.js';
+import type { MemberApi } from './member-api.js';
 import { epochSupersededError } from './membership/membership-planner.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
 import { createSnapshotReader } from './metrics/scrape-snapshot.js';
@@ -59,7 +59,7 @@ import { DEFAULT_TUNING, type Tuning } from './tuning-parameters.js';
  * after an in-process restart.
  */
 export interface RunningMember {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly protocolServers: readonly ProtocolServer[];
   readonly metrics: Metrics;
   /**

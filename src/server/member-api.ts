@@ -27,7 +27,7 @@ import type { TreeStats } from '../state/state-queries.js';
 import type { ConnectionLimiter } from './connection-limiter.js';
 import type { Query, QueryResult } from './read-query-types.js';
 
-export interface Service {
+export interface MemberApi {
   /** The connection limiter shared by all protocols. */
   readonly connections: ConnectionLimiter;
   /** Forwards requests about a specific member to that member. */
@@ -91,7 +91,7 @@ export interface Service {
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
-    respond: (respond: MembershipResponse) => void,
+    respond: (response: MembershipResponse) => void,
   ): void;
   /**
    * Streams a backup: the complete state, without permission filtering, including every write

@@ -184,21 +184,21 @@ export class Core {
    * first tick after its interval: at the latest with the next Raft heartbeat.
    */
   ticksUntilDue(tickedAtMs: number): number {
-    const { raft, changes, rounds, clients, membershipForwarder } = this.parts;
+    const { raft, originQueue, readIndexRounds, clients, membershipForwarder } = this.parts;
     const { raftTickMs, sessionTickMs } = this.#options.tuning;
-    if (changes.count > 0 || membershipForwarder.hasPendingRequests) return 1;
+    if (originQueue.count > 0 || membershipForwarder.hasPendingRequests) return 1;
     const hasSessionWork =
       raft.role === 'leader' || clients.connections.size > 0 || clients.reports.hasUpdates;
     const sessionTickAtMs = hasSessionWork ? this.#sessionTickMs + sessionTickMs : Infinity;
     const deadlineMs = Math.min(clients.reads.nextDeadlineMs, clients.heartbeats.nextDeadlineMs);
-    const dueMs = Math.min(sessionTickAtMs, rounds.retryAtMs, deadlineMs);
+    const dueMs = Math.min(sessionTickAtMs, readIndexRounds.retryAtMs, deadlineMs);
     const ticks = Math.ceil((dueMs - tickedAtMs) / raftTickMs);
     return Math.max(1, Math.min(ticks, raft.ticksUntilDue));
   }
 
   /** Runs `count` Raft ticks, and a session tick when that is due. */
   tick(count = 1): void {
-    const { raft, leadership, integrity, rounds, forwarding, clients } = this.parts;
+    const { raft, leadership, integrity, readIndexRounds, forwarding, clients } = this.parts;
     const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
     // An election needs two writes in sequence. On slow disks it would time out and start again
@@ -209,7 +209,7 @@ export class Core {
     upgrades.tick(nowMs);
     this.#proposeDigestMarker(nowMs);
     integrity.tick(nowMs);
-    rounds.retry(nowMs);
+    readIndexRounds.retry(nowMs);
     forwarding.tick(nowMs);
     clients.ticker.tick(nowMs);
     clients.heartbeats.failOverdue(nowMs);
@@ -227,7 +227,7 @@ export class Core {
   }
 
   #sessionTick(nowMs: number): void {
-    const { leading, clients, integrity, overload } = this.parts;
+    const { leaderDuties, clients, integrity, overload } = this.parts;
     const wasOverloaded = overload.isOverloaded;
     clients.handshakes.releaseBatch(nowMs);
     overload.tick(nowMs, clients.handshakes.length > 0);
@@ -236,7 +236,7 @@ export class Core {
     // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
     this.#sendCheckHeartbeats(nowMs);
-    leading.tick(overload.isOverloaded || this.peers.isAnyOverloaded(nowMs));
+    leaderDuties.tick(overload.isOverloaded || this.peers.isAnyOverloaded(nowMs));
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
@@ -315,10 +315,10 @@ export class Core {
    * and the peer may just have loaded its state.
    */
   connected(peer: MemberId): void {
-    const { digestMarkers, changes, raft, outgoing } = this.parts;
+    const { digestMarkers, originQueue, raft, outgoing } = this.parts;
     digestMarkers.requestSoon();
     outgoing.send(peer, this.status());
-    if (peer === raft.leader) changes.rewind();
+    if (peer === raft.leader) originQueue.rewind();
   }
 
   /**
@@ -336,7 +336,7 @@ export class Core {
 
   /** Stops accepting requests and transfers leadership. */
   leave(): void {
-    this.parts.clients.intake.beginShutdown();
+    this.parts.clients.requestAdmission.beginShutdown();
     this.parts.leadership.transferLeadership();
   }
 
@@ -350,7 +350,7 @@ export class Core {
   settle(): Effects {
     this.#iterationStartMs = this.#nowMs;
     this.#isSettling = true;
-    this.parts.leading.advance();
+    this.parts.leaderDuties.advance();
     return this.#collectEffects(true);
   }
 
@@ -382,16 +382,17 @@ export class Core {
   }
 
   #settle(hasWork: boolean): Effects {
-    const { leading, forwarding, clients, rounds, raft, leadership, outgoing } = this.parts;
+    const { leaderDuties, forwarding, clients, readIndexRounds, raft, leadership, outgoing } =
+      this.parts;
     const { writeAdmission } = this.parts;
     const persists: Persist[] = [];
     let install: Ready['install'];
     for (let hasMoreWork = hasWork; hasMoreWork; hasMoreWork = leadership.syncWithRaft()) {
-      leading.flushProposals();
+      leaderDuties.flushProposals();
       writeAdmission.admitQueued(this.#nowMs);
       forwarding.dispatch(this.#nowMs);
       clients.reads.requestReadIndex();
-      rounds.startNext(this.#nowMs);
+      readIndexRounds.startNext(this.#nowMs);
       for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {
         install = ready.install ?? install;
         this.#process(ready, persists);
@@ -430,36 +431,37 @@ export class Core {
   }
 
   #process(ready: Ready, persists: Persist[]): void {
-    const { outgoing, applier, rounds } = this.parts;
+    const { outgoing, applier, readIndexRounds } = this.parts;
     outgoing.sendAll(ready.send);
     if (ready.write !== undefined) {
       const { token, write, sendAfterPersist } = ready;
       persists.push({ token, write, sendAfter: sendAfterPersist });
     }
     applier.add(ready.committed);
-    for (const { id, index, lastIndex } of ready.reads) rounds.onResponse(id, index, lastIndex);
-    for (const id of ready.readsFailed) rounds.failed(id);
+    for (const { id, index, lastIndex } of ready.reads)
+      readIndexRounds.onResponse(id, index, lastIndex);
+    for (const id of ready.readsFailed) readIndexRounds.failed(id);
   }
 
   #handleMessage(from: MemberId, message: PeerMessage): void {
-    const { raft, peers, leading, forwarding, clients, integrity } = this.parts;
+    const { raft, peers, leaderDuties, forwarding, clients, integrity } = this.parts;
     switch (message.type) {
       case 'raft':
         if (message.message.from !== from) return;
         raft.step(message.message);
         return peers.recordRaftMessage(from, message.message);
       case 'forward':
-        if (raft.role === 'leader') leading.accept(from, message);
+        if (raft.role === 'leader') leaderDuties.accept(from, message);
         return;
       case 'forwardReply':
         return forwarding.handleReply(from, message);
       case 'sessionReport':
-        return leading.report(from, message);
+        return leaderDuties.report(from, message);
       case 'sessionReportReply':
         if (message.term === raft.term) clients.reports.confirm(message);
         return;
       case 'checkHeartbeats':
-        return leading.recordCheckHeartbeats(from, message);
+        return leaderDuties.recordCheckHeartbeats(from, message);
       case 'checkHeartbeatsReply':
         return clients.heartbeats.handleReply(message);
       case 'status':
@@ -575,8 +577,17 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock, wake, sessionEnded, accessDenied } = options;
   const proposer = createProposer(options);
   const baseParts = createBaseParts(options, core);
-  const { state, raft, peers, outgoing, changes, writeAdmission, rounds, proposals, recent } =
-    baseParts;
+  const {
+    state,
+    raft,
+    peers,
+    outgoing,
+    originQueue,
+    writeAdmission,
+    readIndexRounds,
+    proposals,
+    recentEvents,
+  } = baseParts;
   const logClock = { nowMs: () => clock.nowMs(), wallMs: () => baseParts.clocks.wallMs() };
   const timestamps = new MonotonicTimestamps(logClock, () => applier.time);
   const stampMs = (): number => timestamps.next();
@@ -588,52 +599,73 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     stampMs,
     propose: (batch) => integrity.divergence === undefined && append(batch),
   };
-  const leading = new LeaderDuties({ ...baseParts, proposer, clock, log }, tuning);
+  const leaderDuties = new LeaderDuties({ ...baseParts, proposer, clock, log }, tuning);
   const digestMarkers = new DigestMarkerScheduler({ proposer, state, propose: append });
 
   const isUnhealthy = (): boolean =>
     integrity.divergence !== undefined || baseParts.disks.own.disk === 'stalled';
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
-  const clientDeps = { state, clock, rounds, changes: writeAdmission, countdowns: leading, events };
+  const clientDeps = { state, clock, readIndexRounds, writeAdmission, leaderDuties, events };
   const clients = createClientSubsystem(
     { ...baseParts, ...clientDeps, self, members: core.members },
     { ...tuning, boot },
   );
-  const { reads, watches, counts, routing, sessions, intake, host, authorizer } = clients;
+  const { reads, watches, counts, routing, sessions, requestAdmission, host, authorizer } = clients;
 
   const setQuarantined = (isOn: boolean): void => leadership.setQuarantined(isOn);
-  const quarantine = createQuarantine({ state, changes, intake, host, changed: setQuarantined });
-  const integrityDeps = { state, clock, peers, outgoing, intake, quarantine };
+  const quarantine = createQuarantine({
+    state,
+    originQueue,
+    requestAdmission,
+    host,
+    changed: setQuarantined,
+  });
+  const integrityDeps = { state, clock, peers, outgoing, requestAdmission, quarantine };
   const integrity = new IntegrityMonitor(integrityDeps, self);
   const onLeaderChanged = (): void => {
-    changes.rewind();
+    originQueue.rewind();
     digestMarkers.restart();
     integrity.onLeaderChanged();
     const leader = raft.leader === undefined ? '' : peers.nameOf(raft.leader);
-    recent.recordLeader(leader, raft.term, clock.wallMs());
+    recentEvents.recordLeader(leader, raft.term, clock.wallMs());
   };
   const leadership = new Leadership(
-    { state, clock, raft, peers, leading, onLeaderChanged },
+    { state, clock, raft, peers, leaderDuties, onLeaderChanged },
     tuning,
   );
 
-  const upgrades = new ClusterUpgrades(self, { state, clock, raft, peers, leading }, tuning);
+  const upgrades = new ClusterUpgrades(self, { state, clock, raft, peers, leaderDuties }, tuning);
   const onLeaderCommandApplied = (body: CommandBody, revision: Revision): void => {
     if (body.kind === 'upgrade') return upgrades.applied(revision);
-    if (body.kind !== 'markDigest') return leading.onLeaderCommandApplied(body);
+    if (body.kind !== 'markDigest') return leaderDuties.onLeaderCommandApplied(body);
     digestMarkers.applied(revision, clock.nowMs());
     integrity.onMarkerApplied(revision);
   };
-  const eventConsumers = { watches, counts, routing, recent, leading, onLeaderCommandApplied };
-  const applierDeps = { ...eventConsumers, state, changes, reads, sessions, authorizer, intake };
-  recent.services.reset(options.appliedAt.time);
+  const eventConsumers = {
+    watches,
+    counts,
+    routing,
+    recentEvents,
+    leaderDuties,
+    onLeaderCommandApplied,
+  };
+  const applierDeps = {
+    ...eventConsumers,
+    state,
+    originQueue,
+    reads,
+    sessions,
+    authorizer,
+    requestAdmission,
+  };
+  recentEvents.services.reset(options.appliedAt.time);
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {
     ...baseParts,
     ...createMembershipComponents(options, core, baseParts, upgrades),
     clients,
     applier,
-    leading,
+    leaderDuties,
     digestMarkers,
     quarantine,
     integrity,
@@ -670,26 +702,26 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const raft = new Raft(options.raft);
   const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
   const outgoing = new PeerOutbox(self, core.receiveFromSelf);
-  const changes = new OriginQueue(self, boot, () => state.tree.version);
-  const writeAdmission = new WriteAdmission(changes);
-  const rounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
+  const originQueue = new OriginQueue(self, boot, () => state.tree.version);
+  const writeAdmission = new WriteAdmission(originQueue);
+  const readIndexRounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
   const clocks = new MemberClocks({ self, boot, clock, peers });
-  const forwarding = new WriteForwarder({ raft, changes, clocks, outgoing }, tuning);
-  const recent = new RecentEvents(state, clock.wallMs());
+  const forwarding = new WriteForwarder({ raft, originQueue, clocks, outgoing }, tuning);
+  const recentEvents = new RecentEvents(state, clock.wallMs());
   const readers = new SlowReaders(clock, peers);
   return {
     raft,
     peers,
     state,
     outgoing,
-    changes,
+    originQueue,
     writeAdmission,
-    rounds,
+    readIndexRounds,
     proposals,
     clocks,
     forwarding,
-    recent,
+    recentEvents,
     readers,
     disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),

@@ -39,8 +39,8 @@ import type {
   Attachment,
   AttachOptions,
   LeaderContact,
+  MemberApi,
   MemberView,
-  Service,
   ServiceStatus,
   Sink,
 } from './member-api.js';
@@ -86,7 +86,7 @@ const FORK_NOTICE_INTERVAL_MS = 200;
  */
 const DISK_STALL_TIMEOUTS = 2;
 
-export class Member implements Service, TransportHandler {
+export class Member implements MemberApi, TransportHandler {
   readonly core: Core;
   readonly connections: ConnectionLimiter;
   readonly memberForwarder: MemberForwarder;
@@ -165,13 +165,13 @@ export class Member implements Service, TransportHandler {
     return this.#stabilityLogger.overloadedMs;
   }
 
-  // ---- Implementation of `Service`, the API that protocol adapters call ----
+  // ---- Implementation of `MemberApi`, the API that protocol adapters call ----
 
   attach(options: AttachOptions, sink: Sink): Attachment {
     return this.core.attach(options, sink);
   }
 
-  get access(): Service['access'] {
+  get access(): MemberApi['access'] {
     return this.core.parts.clients.authorizer;
   }
 
@@ -244,14 +244,14 @@ export class Member implements Service, TransportHandler {
     return this.core.members();
   }
 
-  callers: Service['callers'] = (request) =>
+  callers: MemberApi['callers'] = (request) =>
     listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs());
 
   countCallers(): CallerCounts {
     return countSubscribers(this.#subscriberDeps, this.#deps.clock.nowMs());
   }
 
-  trackCaller: Service['trackCaller'] = (principal, getStatus) => {
+  trackCaller: MemberApi['trackCaller'] = (principal, getStatus) => {
     const caller = { principal, getStatus };
     this.#trackedCallers.add(caller);
     return () => void this.#trackedCallers.delete(caller);
@@ -264,20 +264,20 @@ export class Member implements Service, TransportHandler {
     return { state, connections, watches, hasQuorum, trackedCallers: this.#trackedCallers };
   }
 
-  calls: Service['calls'] = (...args) => this.core.parts.clients.calls.read(...args);
+  calls: MemberApi['calls'] = (...args) => this.core.parts.clients.calls.read(...args);
 
-  get readers(): Service['readers'] {
+  get readers(): MemberApi['readers'] {
     return this.core.parts.readers;
   }
 
-  serviceHistory: Service['serviceHistory'] = (service, principal) =>
-    this.core.parts.recent.services.read(
+  serviceHistory: MemberApi['serviceHistory'] = (service, principal) =>
+    this.core.parts.recentEvents.services.read(
       qualifyName(resolveNamespaceRoot(principal), service),
       (path) => this.access.isVisibleByAcl(principal.identities, path),
     );
-  timeline: Service['timeline'] = (...args) => this.core.parts.recent.timeline(...args);
+  timeline: MemberApi['timeline'] = (...args) => this.core.parts.recentEvents.timeline(...args);
 
-  changeMembers: Service['changeMembers'] = (request, timeoutMs, respond) => {
+  changeMembers: MemberApi['changeMembers'] = (request, timeoutMs, respond) => {
     this.#handleInput(() =>
       this.core.parts.membershipForwarder.submit(request, timeoutMs, respond),
     );

@@ -202,7 +202,7 @@ export type QueryResult =
   | { readonly type: 'history'; readonly values: readonly NodeVersion[] }
   | { readonly type: 'quotas'; readonly quotas: readonly QuotaUsage[] }
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
-  | { readonly type: 'service'; readonly service: ServiceView }
+  | { readonly type: 'service'; readonly service: ServiceQueryResult }
   | (PagedResult & { readonly type: 'overrides'; readonly overrides: readonly InstanceOverride[] })
   | (PagedResult & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
   /**
@@ -267,7 +267,7 @@ export interface StateCounts {
   readonly since: number;
 }
 
-export interface ServiceView {
+export interface ServiceQueryResult {
   readonly service: string;
   readonly exists: boolean;
   readonly settings: ServiceSettings;

@@ -25,7 +25,7 @@ interface StabilitySource {
   readonly peers: Pick<Peers, 'nameOf'>;
   readonly parts: {
     readonly overload: { readonly isOverloaded: boolean };
-    readonly leading: Pick<LeaderDuties, 'isPostponingExpiry' | 'sessionExpiries'>;
+    readonly leaderDuties: Pick<LeaderDuties, 'isPostponingExpiry' | 'sessionExpiries'>;
     readonly clients: { readonly handshakes: { readonly shedCount: number } };
   };
 }
@@ -50,11 +50,11 @@ export class StabilityLogger {
   }
 
   tick(source: StabilitySource, nowMs: number): void {
-    const { overload, leading, clients } = source.parts;
+    const { overload, leaderDuties, clients } = source.parts;
     this.#leaderChanges.tick(source, nowMs);
     this.#logOverload(overload.isOverloaded, clients.handshakes.shedCount, nowMs);
-    this.#logPostponement(leading.isPostponingExpiry, nowMs);
-    this.#massExpiry.tick(leading.sessionExpiries, nowMs);
+    this.#logPostponement(leaderDuties.isPostponingExpiry, nowMs);
+    this.#massExpiry.tick(leaderDuties.sessionExpiries, nowMs);
   }
 
   #logOverload(isOverloaded: boolean, shedCount: number, nowMs: number): void {

@@ -277,9 +277,9 @@ export interface State {
 }
 
 /**
- * Enforces ordering and exactly-once semantics for a session's request (contract 3). A duplicate
- * gets its stored result. A request from a superseded connection, or one that skips a sequence
- * number, is rejected.
+ * Enforces ordering and exactly-once semantics for a session's request (guarantees, section 3). A
+ * duplicate gets its stored result. A request from a superseded connection, or one that skips a
+ * sequence number, is rejected.
  *
  * Returns the result if the command must not be applied. Otherwise sets `applyContext.session` and
  * returns undefined.

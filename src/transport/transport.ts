@@ -103,7 +103,7 @@ export interface TransportHandler {
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
-    respond: (respond: MembershipResponse) => void,
+    respond: (response: MembershipResponse) => void,
   ): void;
   /** Handles a client request about this member that another member forwarded. */
   handleForwarded(request: ForwardedRequest): Promise<Uint8Array>;

@@ -97,7 +97,7 @@ export class OverloadScenario {
       ({ member }) => member?.core.raft.isReady === true,
     );
     const isSaturated = this.#cluster.members.some(
-      ({ member }) => member?.core.parts.changes.hasUnsent,
+      ({ member }) => member?.core.parts.originQueue.hasUnsent,
     );
     if (hasLeader && !isSaturated) this.#leaderTimeMs += POLL_MS;
   }

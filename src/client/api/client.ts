@@ -3,7 +3,7 @@
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './call-statistics.js';
-import type * as roll from './catalog.js';
+import type * as catalog from './catalog.js';
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
 import type { ClientDescription, ClientState, SessionState } from './state-descriptions.js';
 import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
@@ -162,18 +162,18 @@ export interface Client extends Tree, AsyncDisposable {
   election(path: string): Election;
 
   /** Lists all services with their instance counts and health. */
-  services(options?: CallOptions): Promise<readonly roll.ServiceSummary[]>;
+  services(options?: CallOptions): Promise<readonly catalog.ServiceSummary[]>;
   /** Returns the instances of a service, in registration order. */
-  instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
+  instances(service: string, options?: catalog.InstancesOptions): Promise<catalog.InstanceList>;
   /**
    * Registers an instance. It stays registered until the registration is closed, replaced or
    * deregistered.
    */
   register(
     service: string,
-    target: roll.RegistrationTarget,
-    options?: roll.RegisterOptions,
-  ): Promise<roll.Registration>;
+    target: catalog.RegistrationTarget,
+    options?: catalog.RegisterOptions,
+  ): Promise<catalog.Registration>;
   /**
    * Deregisters an instance. If `incarnation` is given, only that incarnation is removed. If
    * `actor` is given, the call is recorded in the audit log as an operator action.
@@ -184,7 +184,7 @@ export interface Client extends Tree, AsyncDisposable {
     options?: CallOptions & AuditInfo & { readonly incarnation?: number | undefined },
   ): Promise<DeleteResult>;
   /** Opens a continuously updated, load-balancing view of a service's instances. */
-  discover(service: string, options?: roll.DiscoverOptions): roll.Discovery;
+  discover(service: string, options?: catalog.DiscoverOptions): catalog.Discovery;
   /**
    * Returns recent call statistics, which every SDK client reports every ten seconds. Covers all
    * services, or one service with per-instance and per-minute detail.
@@ -193,8 +193,8 @@ export interface Client extends Tree, AsyncDisposable {
   /** Streams every join, change and leave of a service's instances, in revision order. */
   watchInstances(
     service: string,
-    options?: roll.WatchInstancesOptions,
-  ): AsyncIterable<roll.InstanceEvent>;
+    options?: catalog.WatchInstancesOptions,
+  ): AsyncIterable<catalog.InstanceEvent>;
 
   /** Watches a node's data as text. Use it for configuration that changes at run time. */
   value(path: string): Value<string>;

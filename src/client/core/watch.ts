@@ -472,7 +472,7 @@ export class WatchAssembler {
 
   /**
    * Reassembles the events of a revision from several messages, because watches guarantee that they
-   * are delivered together (contract 7).
+   * are delivered together (guarantees, section 7).
    */
   #reassemble(events: wire.Events): api.WatchEvent[] {
     if (events.more) {

@@ -348,9 +348,9 @@ async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {
 
 const NAME_PREFIX_CHARS_MAX = 60;
 const DIGEST_CHARS = 16;
-const CACHE_FILE_PATTERN = /\.[0-9a-f]{16}\.roll$/;
+const CACHE_FILE_PATTERN = /\.[0-9a-f]{16}\.instances$/;
 /** Matches temporary files, which a crashed writer may leave behind. */
-const TEMP_FILE_PATTERN = /\.[0-9a-f]{16}\.roll\.unfinished-[0-9a-f-]+$/;
+const TEMP_FILE_PATTERN = /\.[0-9a-f]{16}\.instances\.unfinished-[0-9a-f-]+$/;
 
 /**
  * Returns the cache file name: a readable prefix plus a hash. The hash makes it unique, because
@@ -360,7 +360,7 @@ export function getCacheFileName({ service, filter }: CacheKey): string {
   const readablePrefix = service.toLowerCase().replace(/[^a-z0-9-]+/g, '_');
   const keyText = `${service}\n${toFilterKey(filter)}`;
   const digest = createHash('sha256').update(keyText).digest('hex').slice(0, DIGEST_CHARS);
-  return `${readablePrefix.slice(0, NAME_PREFIX_CHARS_MAX)}.${digest}.roll`;
+  return `${readablePrefix.slice(0, NAME_PREFIX_CHARS_MAX)}.${digest}.instances`;
 }
 
 export type DecodeResult =
@@ -368,7 +368,7 @@ export type DecodeResult =
   | { readonly cachedList?: undefined; readonly rejectReason: string };
 
 const VERSION = 1;
-const HEADER = `rollcall saved roll ${VERSION}\n`;
+const HEADER = `rollcall instance cache ${VERSION}\n`;
 const HEADER_BYTES_MAX = 64;
 const TRAILER = /^sha256 ([0-9a-f]{64})\n$/;
 const TRAILER_BYTES = 'sha256 \n'.length + 64;
@@ -423,7 +423,7 @@ export function* decodeCacheFile(
 function validateHeader(bytes: Buffer): string | undefined {
   const headerText = bytes.toString('latin1', 0, HEADER_BYTES_MAX);
   if (headerText.startsWith(HEADER)) return undefined;
-  const version = /^rollcall saved roll ([1-9][0-9]{0,8})\n/.exec(headerText)?.[1];
+  const version = /^rollcall instance cache ([1-9][0-9]{0,8})\n/.exec(headerText)?.[1];
   return version === undefined
     ? 'the file is not an instance list cache'
     : `the file has format version ${version}, which is newer than this client supports`;

@@ -7,7 +7,7 @@ import { isRollcallError } from '../../model/errors.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { CheckAllowlist } from '../allowlist.js';
 import { runCheck } from '../check-loop.js';
 import { createProbe } from '../probes/probe.js';
@@ -87,7 +87,7 @@ function createRunnerDeps(context: MemberTaskContext): ProbeRunnerDeps {
   };
 }
 
-function listProbingMembers(service: Service): readonly string[] | undefined {
+function listProbingMembers(service: MemberApi): readonly string[] | undefined {
   if (!service.status().hasQuorum) return undefined;
   return service
     .members()

@@ -3,7 +3,7 @@ import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { invalidArgument } from '../../model/errors.js';
 import { NO_INDEX } from '../../model/id-types.js';
 import { ROOT } from '../../model/path.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 
 export function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {
@@ -17,7 +17,7 @@ export function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 
  * Whether a KV read may skip the leader. A member that has had no leader since it started may lack
  * any number of keys, so it never does.
  */
-export function allowsStaleRead(query: URLSearchParams, service: Service): boolean {
+export function allowsStaleRead(query: URLSearchParams, service: MemberApi): boolean {
   return parseConsistency(query) === 'stale' && service.leaderContact().isConfirmed;
 }
 
@@ -27,7 +27,7 @@ export interface LeaderContact {
   readonly ageMs: number;
 }
 
-export function getLeaderContact(service: Service): LeaderContact {
+export function getLeaderContact(service: MemberApi): LeaderContact {
   const { hasQuorum, leader, ageMs } = service.leaderContact();
   const isKnown = hasQuorum && leader !== undefined;
   return { isKnown, ageMs: isKnown && leader === 'self' ? 0 : Math.round(ageMs) };

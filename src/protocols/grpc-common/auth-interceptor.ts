@@ -12,7 +12,7 @@ import type {
   TokenAuthenticator,
   TokenValidator,
 } from '../../security/auth/token-authenticator.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { toCallStatus } from './error-status.js';
 import { getIdentities, getPeerAddress } from './principal.js';
 import {
@@ -23,7 +23,7 @@ import {
 } from './recovery-interceptor.js';
 
 export interface AuthContext {
-  readonly service: Pick<Service, 'access'>;
+  readonly service: Pick<MemberApi, 'access'>;
   readonly deps: Time;
   readonly ticker: SharedTicker;
   readonly onFault: FaultHandler;

@@ -12,7 +12,7 @@ import type {
 import { StreamRegistrations } from '../../api/stream-registration.js';
 import type { ConnectionFence } from '../../model/command.js';
 import type { RollcallError } from '../../model/errors.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
 import { UnaryCallerPool } from './unary-calls.js';
@@ -24,7 +24,7 @@ export interface LongCall {
 }
 
 export interface GrpcContext extends Omit<ApiContext, 'close'> {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly metrics: ProtocolMetrics;
   readonly tls?: ProtocolTlsConfig | undefined;
   readonly deps: ProtocolEnvironment;

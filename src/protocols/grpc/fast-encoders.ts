@@ -17,7 +17,7 @@ import type { Outgoing } from '../../rpc/message-types.js';
 import { EVENT_TYPES, NODE_KINDS } from '../../rpc/proto-conversions.js';
 import { MessageWriter } from '../../rpc/protobuf-writer.js';
 import { codec } from '../../rpc/service-definitions.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 
 export function writeStat(writer: MessageWriter, field: number, stat: NodeStat): void {
   const start = writer.begin(field);
@@ -155,7 +155,7 @@ export const FAST_TREE_OPERATIONS = {
     toResponse: (
       delivery: SuccessDelivery,
       message: wire.GetRequest,
-      service: Service,
+      service: MemberApi,
       principal: Principal,
     ) =>
       message.withProtocolData

@@ -12,7 +12,7 @@ import type { Cancel, Time } from '../../lib/environment.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { services } from '../../rpc/service-definitions.js';
 import type { BoundListener } from '../../rpc/tcp-listener.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
@@ -121,7 +121,7 @@ interface Health {
  * Adds the standard gRPC health service. It reports NOT_SERVING while this member has no leader
  * with a quorum, so that health-checking clients go elsewhere.
  */
-function addHealth(server: WireServer, service: Service, time: Time): Health {
+function addHealth(server: WireServer, service: MemberApi, time: Time): Health {
   // The empty name is the health of the member as a whole.
   const names = ['', ...Object.keys(services).map((name) => `rollcall.v1.${name}`)];
   const implementation = new HealthImplementation();

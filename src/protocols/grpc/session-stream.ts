@@ -36,7 +36,7 @@ import {
 import { toErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { toWireMs } from '../../rpc/proto-conversions.js';
-import type { Delivery, Request, Service } from '../../server/member-api.js';
+import type { Delivery, MemberApi, Request } from '../../server/member-api.js';
 import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
@@ -465,7 +465,7 @@ function addResponse(
   frames: StreamFrames,
   delivery: SuccessDelivery | FailureDelivery,
   { operation, responseState, validationError }: ResponseContext,
-  service: Service,
+  service: MemberApi,
   principal: Principal,
 ): string {
   if (validationError === undefined && addFastResponse(frames, delivery, responseState))

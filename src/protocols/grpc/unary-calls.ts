@@ -23,7 +23,7 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
   SLOW_REQUEST_MS,
 } from '../../model/limits.js';
-import type { Attachment, Delivery, Request, Service } from '../../server/member-api.js';
+import type { Attachment, Delivery, MemberApi, Request } from '../../server/member-api.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
 import type { AnyCall, AnyReply } from '../grpc-common/recovery-interceptor.js';
@@ -253,7 +253,7 @@ export interface PendingCall {
 function sendResponse(
   { operation, request, reply, call }: PendingCall,
   delivery: SuccessDelivery | FailureDelivery,
-  service: Service,
+  service: MemberApi,
   principal: Principal,
 ): string {
   const rejection = getRejection(delivery);

@@ -14,7 +14,7 @@ import type { Time } from '../../lib/environment.js';
 import type { ErrorCode, RollcallError } from '../../model/errors.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 
 /** One request to a compatibility API. */
 export interface CompatRequest {
@@ -54,7 +54,7 @@ export interface CompatResponse {
 /** The dependencies available to the handlers of a compatibility API. */
 export interface CompatDeps {
   readonly time: Time;
-  readonly service: Service;
+  readonly service: MemberApi;
   /** The listener's fixed namespace, if it has one. Principals must name it. */
   readonly namespace?: string | undefined;
   readonly catalogCache: CatalogCache;

@@ -16,7 +16,7 @@ import type {
   TokenAuthenticator,
   TokenValidator,
 } from '../../security/auth/token-authenticator.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { parseHostName } from '../http-common/host-check.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
@@ -57,7 +57,7 @@ export type RequestHead = Pick<IncomingMessage, 'headers' | 'socket' | 'method' 
 export class HttpAuthenticator {
   readonly sessions: UiSessions;
   readonly #tokenAuthenticator: TokenAuthenticator;
-  readonly #service: Service;
+  readonly #service: MemberApi;
 
   constructor({ service, api, time }: Pick<ProtocolContext, 'service' | 'api' | 'time'>) {
     this.#service = service;

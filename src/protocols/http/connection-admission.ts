@@ -9,18 +9,18 @@ import type { Socket } from 'node:net';
 import { UnauthorizedConnections } from '../../admission/unauthorized-connections.js';
 import { formatRemoteAddress } from '../../lib/net/address.js';
 import type { AdmittedConnection } from '../../server/connection-limiter.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { toAdmittedConnection } from '../client-listener.js';
 import { HTTP_CONNECTIONS_MAX } from './limits.js';
 
 export class HttpConnectionAdmission {
-  readonly #service: Pick<Service, 'connections' | 'access'>;
+  readonly #service: Pick<MemberApi, 'connections' | 'access'>;
   readonly #probeSlots = new UnauthorizedConnections<string>();
   readonly #sockets = new Map<string, Socket>();
   /** Connections that hold a client slot but have not sent an authenticated request yet. */
   readonly #admitted = new Map<string, AdmittedConnection>();
 
-  constructor(service: Pick<Service, 'connections' | 'access'>) {
+  constructor(service: Pick<MemberApi, 'connections' | 'access'>) {
     this.#service = service;
   }
 

@@ -17,7 +17,7 @@ import { startTimer } from '../../lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import { HTTP_BODIES_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { connectionLimitError } from '../client-listener.js';
 import { HostCheck } from '../http-common/host-check.js';
 import { ResponseScheduler, serializePipelined } from '../http-common/request-limits.js';
@@ -247,7 +247,7 @@ function createAuthMiddleware(
  * Returns whether the client has no role. Before answering true, it waits until this member's
  * access rules are current, because the role may just have been granted through another member.
  */
-async function hasNoRole({ access }: Service, { identities }: HttpClient): Promise<boolean> {
+async function hasNoRole({ access }: MemberApi, { identities }: HttpClient): Promise<boolean> {
   if (access.hasNoRole(identities))
     await new Promise<void>((resolve) => access.whenRulesCurrent(resolve));
   return access.hasNoRole(identities);
@@ -267,7 +267,7 @@ const TOKEN_HINT = 'send a token whose role has "read *", as "authorization: Bea
  * service.
  */
 function checkReadAll(
-  { access }: Service,
+  { access }: MemberApi,
   { identities, hasCredential }: HttpClient,
 ): RollcallError | undefined {
   const reason = access.checkAccess(identities, 'read', SERVICES_ROOT);

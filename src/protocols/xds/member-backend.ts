@@ -5,7 +5,7 @@ import type { Principal } from '../../api/member-fanout.js';
 import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { toReportBatches } from '../../catalog/load-reports.js';
 import type { CallerStatus } from '../../model/subscribers.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import { type AuthContext, withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
@@ -13,7 +13,7 @@ import type { CallReporter, ServiceWatch, XdsBackend, XdsClient } from './backen
 import { ISOLATED_AFTER_MS } from './limits.js';
 
 export class MemberXdsBackend implements XdsBackend {
-  readonly #service: Service;
+  readonly #service: MemberApi;
   readonly #namespace: string | undefined;
   readonly #authContext: AuthContext;
   readonly #catalogCache: CatalogCache;

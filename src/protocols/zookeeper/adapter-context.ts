@@ -3,7 +3,7 @@ import type { CallContext } from '../../api/fault-isolation.js';
 import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
 import type { Cancel } from '../../lib/environment.js';
 import type { Revision } from '../../model/id-types.js';
-import type { Service } from '../../server/member-api.js';
+import type { MemberApi } from '../../server/member-api.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import type { CuratorEnabledFlag } from './curator-enabled-flag.js';
 import type { ConnectionStats, LastResponse, Latency, WatcherStats } from './four-letter/stats.js';
@@ -125,7 +125,7 @@ export class StaleConnectionCloser {
 }
 
 /** Returns whether the member has a leader with a quorum, and no other member would serve better. */
-export function canServe(service: Service): boolean {
+export function canServe(service: MemberApi): boolean {
   const { hasQuorum, isCorrupt, self } = service.status();
   return hasQuorum && !isCorrupt && (self.disk === 'ok' || service.leaderContact().isQuorumHung);
 }

@@ -45,7 +45,7 @@ type Sender = Omit<Envelope, 'origin'>;
 interface AuthzPrecheckDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly changes: WriteQueue;
+  readonly writeAdmission: WriteQueue;
   readonly host: ConnectionHandler;
   members(): readonly MemberView[];
 }
@@ -170,7 +170,7 @@ export class AuthzPrecheck {
 
   /** Proposes a barrier, and resubmits the request when the barrier is applied or times out. */
   #retryAfterBarrier(connection: ClientConnection, request: WriteRequest): void {
-    const { changes, clock, host } = this.#deps;
+    const { writeAdmission, clock, host } = this.#deps;
     const queuedRequests: Request[] = [];
     this.#recordQueued(request);
     if (connection.ordered) this.#queuedRequests.set(connection, queuedRequests);
@@ -182,7 +182,10 @@ export class AuthzPrecheck {
         if (!connection.isClosed) host.handle(connection, pendingRequest);
       }
     };
-    proposeBarrier(changes, host, { deliver, deadlineMs: clock.nowMs() + BARRIER_TIMEOUT_MS });
+    proposeBarrier(writeAdmission, host, {
+      deliver,
+      deadlineMs: clock.nowMs() + BARRIER_TIMEOUT_MS,
+    });
   }
 }
 
@@ -196,7 +199,7 @@ interface BarrierWaiter {
  * been applied too.
  */
 export function proposeBarrier(
-  changes: WriteQueue,
+  writeAdmission: WriteQueue,
   host: ConnectionHandler,
   { deliver, deadlineMs }: BarrierWaiter,
 ): void {
@@ -206,7 +209,11 @@ export function proposeBarrier(
     { deliver, unsentBytes: () => 0 },
     host,
   );
-  changes.add(BARRIER_SENDER, encodeBody({ kind: 'skip' }), internalConnection.open(0, deadlineMs));
+  writeAdmission.add(
+    BARRIER_SENDER,
+    encodeBody({ kind: 'skip' }),
+    internalConnection.open(0, deadlineMs),
+  );
 }
 
 function requestBytes(request: Request): number {

@@ -1,7 +1,7 @@
 /**
  * Sends the heartbeats of managed health checks to the leader, in one batch per session tick. Like
  * a session touch, a heartbeat needs no log entry, and is acknowledged only after a leader with a
- * quorum has recorded it (contract HC1).
+ * quorum has recorded it (guarantee HC1).
  */
 
 import { type ResourceUsage, UsageCounter } from '../../admission/fair-share.js';

@@ -45,11 +45,12 @@ interface ClientsDeps {
   readonly overload: { readonly isSaturated: boolean };
   readonly state: State;
   readonly clock: Clock;
-  readonly rounds: ReadIndexRounds;
+  readonly readIndexRounds: ReadIndexRounds;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
   readonly readers: PollerTracker;
-  readonly changes: RequestAdmissionDeps['changes'] & ConnectionTickerDeps['changes'];
-  readonly countdowns: SessionTrackerDeps['countdowns'];
+  readonly writeAdmission: RequestAdmissionDeps['writeAdmission'] &
+    ConnectionTickerDeps['writeAdmission'];
+  readonly leaderDuties: SessionTrackerDeps['leaderDuties'];
   readonly events: {
     /** Schedules processing at the end of this event-loop iteration or in a later one. */
     wake(): void;
@@ -83,7 +84,7 @@ export function createClientSubsystem(
   const flusher = new ConnectionFlusher({ ...deps, watches, wake });
   const host: ConnectionHandler = {
     handle: (connection, request) => {
-      intake.handle(connection, request);
+      requestAdmission.handle(connection, request);
       if (!TICK_REQUESTS.has(request.type)) wake();
     },
     markDirty: (connection) => flusher.add(connection),
@@ -96,11 +97,11 @@ export function createClientSubsystem(
   const polls = new PollReports({ ...deps, authorizer });
   const handshakes = new HandshakeQueue(deps.overload);
   const intakeDeps = { ...deps, ...sharedComponents, authzPrecheck, ticker, polls, handshakes };
-  const intake = new RequestAdmission(intakeDeps, tuning);
+  const requestAdmission = new RequestAdmission(intakeDeps, tuning);
   return {
     ...sharedComponents,
     ...catalogViews,
-    intake,
+    requestAdmission,
     handshakes,
     authzRecheck,
     ticker,
@@ -235,7 +236,7 @@ export interface ConnectionTickerDeps {
   readonly connections: ReadonlySet<ClientConnection>;
   readonly reads: ReadScheduler;
   readonly disks: { readonly isQuorumHung: boolean };
-  readonly changes: { failOverdue(nowMs: number): void };
+  readonly writeAdmission: { failOverdue(nowMs: number): void };
   readonly reports: SessionReporter;
   readonly authorizer: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
   /**
@@ -300,7 +301,7 @@ export class ConnectionTicker {
 
   tick(nowMs: number): void {
     this.#deps.reads.sweep(nowMs);
-    this.#deps.changes.failOverdue(nowMs);
+    this.#deps.writeAdmission.failOverdue(nowMs);
   }
 
   sessionTick(nowMs: number): void {
@@ -355,8 +356,8 @@ export class ConnectionTicker {
 
   /**
    * Tells clients when this member's data becomes STALE (no recent contact with a leader that has a
-   * quorum) or LIVE again (contract 8). Session streams are also notified when it becomes useful or
-   * useless to try another member.
+   * quorum) or LIVE again (guarantees, section 8). Session streams are also notified when it
+   * becomes useful or useless to try another member.
    */
   #broadcastStaleness(members: readonly MemberView[], nowMs: number): void {
     const wasClusterWide = this.#isStaleClusterWide;

@@ -1,7 +1,7 @@
 /**
  * The member's side of a client connection: its pending requests, and the responses and events
  * (deliveries) waiting to be written to the protocol adapter (the sink). On an ordered connection,
- * responses are sent in request order, so reads stay ordered relative to writes (contract C5).
+ * responses are sent in request order, so reads stay ordered relative to writes (guarantee C5).
  */
 
 import { quotaKey } from '../../admission/fair-share.js';
@@ -507,7 +507,7 @@ export class ClientConnection implements Attachment, Subscriber {
 
   /**
    * Drops queued LIVE messages and bookmarks. They claim that the client is up to date right now,
-   * so they must not be delivered late (contract 8).
+   * so they must not be delivered late (guarantees, section 8).
    */
   #dropLiveAndBookmarks(): void {
     this.#outbox = this.#outbox.filter(({ type }) => {
@@ -605,7 +605,7 @@ function toRelativeBatch(batch: EventBatch): EventBatch {
 
 /**
  * The identities of a connection and the session that it is attached to. A session's writes carry
- * sequence numbers, and a rejected write must be resent before any later one (contract C5).
+ * sequence numbers, and a rejected write must be resent before any later one (guarantee C5).
  */
 export class SessionBinding {
   #identities!: readonly string[];

@@ -26,7 +26,7 @@ import type { HealthReader } from './service-health.js';
 
 interface ReadSchedulerDeps {
   readonly state: State;
-  readonly rounds: ReadIndexRounds;
+  readonly readIndexRounds: ReadIndexRounds;
   readonly watches: WatchHub;
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
@@ -136,17 +136,17 @@ export class ReadScheduler {
    */
   requestReadIndex(): void {
     if (this.#awaitingRound.length === 0) return;
-    const { rounds } = this.#deps;
+    const { readIndexRounds } = this.#deps;
     const slots = this.#awaitingRound;
     this.#awaitingRound = [];
-    if (this.#lastBatchRound === rounds.startedCount) {
+    if (this.#lastBatchRound === readIndexRounds.startedCount) {
       for (const slot of slots) this.#lastBatch.push(slot);
       return;
     }
     this.#lastBatch = slots;
-    this.#lastBatchRound = rounds.startedCount;
+    this.#lastBatchRound = readIndexRounds.startedCount;
     this.#roundBatches.add(slots);
-    rounds.enqueue((index, lastIndex) => {
+    readIndexRounds.enqueue((index, lastIndex) => {
       this.#roundBatches.delete(slots);
       for (const slot of slots) this.#onReadIndex(slot, index, lastIndex);
     });
@@ -192,7 +192,7 @@ export class ReadScheduler {
 
   /**
    * Called before a write of an ordered connection is applied. Runs the reads and watch starts that
-   * preceded it, to preserve request order (contract C5). No ReadIndex round is needed: the write
+   * preceded it, to preserve request order (guarantee C5). No ReadIndex round is needed: the write
    * was proposed after they arrived, so everything completed by then has a lower index and is
    * applied.
    */
@@ -321,7 +321,7 @@ export class ReadScheduler {
         }
         this.finish(slot, { type: 'outcome', id, outcome: { type: 'done' }, revision });
         // Release only up to this response: later ones may be newer than the events that the watch
-        // has yet to deliver (contract W10).
+        // has yet to deliver (guarantee W10).
         connection.release(slot);
         return watches.start(connection, work);
       }

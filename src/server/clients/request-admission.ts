@@ -62,7 +62,7 @@ interface ChangeQueue {
 export interface RequestAdmissionDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly changes: ChangeQueue;
+  readonly writeAdmission: ChangeQueue;
   readonly handshakes: HandshakeQueue;
   readonly reads: ReadScheduler;
   readonly reports: SessionReporter;
@@ -169,7 +169,7 @@ export class RequestAdmission {
     }
   }
 
-  /** Any request on a session counts as a heartbeat (contract S7). */
+  /** Any request on a session counts as a heartbeat (guarantee S7). */
   #recordActivity({ binding }: ClientConnection): void {
     if (binding.session === NO_SESSION) return;
     this.#deps.reports.touch(binding.session, binding.epoch, this.#deps.clock.nowMs());
@@ -178,7 +178,7 @@ export class RequestAdmission {
   #write(connection: ClientConnection, request: WriteRequest): void {
     const { kind, seq } = request;
     const { binding } = connection;
-    const { authzPrecheck, changes } = this.#deps;
+    const { authzPrecheck, writeAdmission } = this.#deps;
     const rejection =
       this.#checkOverload(connection) ??
       this.#checkClusterVersion(kind) ??
@@ -205,10 +205,10 @@ export class RequestAdmission {
     binding.markAccepted(seq);
     const slot = this.#openWriteSlot(connection, request);
     slot.watchesInstance = request.watchesInstance === true;
-    if (denial === undefined) return changes.add(sender, request.body, slot);
+    if (denial === undefined) return writeAdmission.add(sender, request.body, slot);
     const bodyHash = hashBody(kind, request.body);
     const body = encodeBody({ kind: 'refuse', bodyHash, rejection: denial });
-    changes.add({ ...sender, kind: 'refuse' }, body, slot);
+    writeAdmission.add({ ...sender, kind: 'refuse' }, body, slot);
   }
 
   #openWriteSlot(connection: ClientConnection, request: WriteRequest): Slot {
@@ -271,7 +271,7 @@ export class RequestAdmission {
     request: TimedRequest,
     body: OpenSession | AttachSession,
   ): void {
-    const { handshakes, state, changes } = this.#deps;
+    const { handshakes, state, writeAdmission } = this.#deps;
     // The secret decides the priority, so that a client cannot claim it without having a session.
     const kind = state.tree.findSessionBySecret(body.secretHash) === undefined ? 'open' : 'attach';
     const rejection = this.#checkHasAnyRole(connection) ?? this.#shedHandshake(connection, kind);
@@ -281,7 +281,7 @@ export class RequestAdmission {
     slot.watchesInstance = request.watchesInstance === true;
     const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
     const sender = { ...noSession, kind: body.kind, ...toSenderIdentity(connection.binding) };
-    handshakes.add(kind, slot, () => changes.add(sender, encodeBody(body), slot));
+    handshakes.add(kind, slot, () => writeAdmission.add(sender, encodeBody(body), slot));
   }
 
   /** Returns the rejection for a handshake if its client has used up its share of the queue. */
@@ -419,16 +419,16 @@ export class RequestAdmission {
   }
 
   #checkOverload(connection: ClientConnection): Failure | undefined {
-    const { changes, authzPrecheck, authorizer } = this.#deps;
-    const bytes = changes.bytes + authzPrecheck.bytes;
+    const { writeAdmission, authzPrecheck, authorizer } = this.#deps;
+    const bytes = writeAdmission.bytes + authzPrecheck.bytes;
     if (this.#isShuttingDown)
       return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
     if (connection.openCount >= ATTACHMENT_REQUESTS_MAX)
       return notApplied('OVERLOADED', 'too many pending requests on this connection');
-    if (changes.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
+    if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
       return notApplied('OVERLOADED', 'this member has too many pending writes: try again shortly');
     const { quotaKey, identities } = connection.binding;
-    if (changes.isFullFor(quotaKey, () => authorizer.isOperator(identities)))
+    if (writeAdmission.isFullFor(quotaKey, () => authorizer.isOperator(identities)))
       return notApplied(
         'OVERLOADED',
         `most pending writes on this member come from ${quotaKey || 'clients like this one'}: try again shortly`,

@@ -34,7 +34,7 @@ export interface SessionTrackerDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly reports: SessionReporter;
-  readonly countdowns: SessionExpiryTimers;
+  readonly leaderDuties: SessionExpiryTimers;
   ended(cause: string): void;
 }
 
@@ -69,32 +69,32 @@ export class SessionTracker {
 
   /** Called when a request of the session was applied, whether or not it succeeded. */
   onActive({ session, epoch }: { readonly session: SessionId; readonly epoch: number }): void {
-    if (session !== NO_SESSION) this.#deps.countdowns.sessionActive(session, epoch);
+    if (session !== NO_SESSION) this.#deps.leaderDuties.sessionActive(session, epoch);
   }
 
   /** Called when a proposed expiry had no effect because the session was active in the meantime. */
   onExpiryCancelled(session: SessionId): void {
-    this.#deps.countdowns.sessionStarted(session);
+    this.#deps.leaderDuties.sessionStarted(session);
   }
 
   onSessionChanged(change: SessionChange): void {
-    const { reports, countdowns } = this.#deps;
+    const { reports, leaderDuties } = this.#deps;
     const { session } = change;
     switch (change.type) {
       case 'opened':
-        return countdowns.sessionStarted(session);
+        return leaderDuties.sessionStarted(session);
       case 'attached':
         reports.resolved(session, change.epoch - 1);
-        countdowns.sessionStarted(session);
+        leaderDuties.sessionStarted(session);
         return this.#detachConnection(session, 'moved');
       case 'detached':
         reports.resolved(session, change.epoch);
-        return countdowns.sessionDetached(session, change.epoch);
+        return leaderDuties.sessionDetached(session, change.epoch);
       case 'ended':
         reports.ended(session);
-        countdowns.sessionEnded(session);
+        leaderDuties.sessionEnded(session);
         if (change.placeholderSession !== undefined)
-          countdowns.sessionStarted(change.placeholderSession);
+          leaderDuties.sessionStarted(change.placeholderSession);
         this.#deps.ended(change.cause);
         return this.#detachConnection(session, toSessionEnd(change.cause));
       default:
@@ -203,9 +203,9 @@ interface PendingTouch {
 /**
  * Builds the report that this member sends to the leader every 100 ms: which sessions were active,
  * and which clients closed their connection. A client's heartbeat (touch) is acknowledged only
- * after a leader with a quorum has confirmed the report (contract S2). These confirmations also
+ * after a leader with a quorum has confirmed the report (guarantee S2). These confirmations also
  * show that this member is up to date; without a recent one, its clients are notified that their data
- * is STALE (contract 8).
+ * is STALE (guarantees, section 8).
  */
 export class SessionReporter {
   readonly #touched = new Map<SessionId, Touch>();

@@ -16,7 +16,7 @@ import {
   type CallersPage,
 } from '../../model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
-import type { AttachOptions, Service } from '../member-api.js';
+import type { AttachOptions, MemberApi } from '../member-api.js';
 import { getWatchedService, type WatchHub } from '../watches/watch-dispatcher.js';
 import type { ClientConnection } from './connection.js';
 
@@ -54,7 +54,7 @@ export function countSubscribers(deps: SubscriberDeps, nowMs: number): CallerCou
 
 export function listSubscribers(
   deps: SubscriberDeps,
-  { service, limit }: Parameters<Service['callers']>[0],
+  { service, limit }: Parameters<MemberApi['callers']>[0],
   nowMs: number,
 ): CallersPage {
   const subscribers = findSubscribers(deps, service, nowMs).filter(({ root }) => root === ROOT);

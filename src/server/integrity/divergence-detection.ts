@@ -42,7 +42,7 @@ interface IntegrityMonitorDeps {
   readonly clock: Clock;
   readonly peers: Peers;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
-  readonly intake: RequestAdmission;
+  readonly requestAdmission: RequestAdmission;
   readonly quarantine: Quarantine;
 }
 
@@ -136,8 +136,9 @@ export class IntegrityMonitor {
   #updateDivergence(nowMs: number): void {
     const divergence = this.#comparison.findDivergence(nowMs);
     if (divergence !== undefined && this.#divergence === undefined)
-      this.#deps.intake.close(DIVERGED_FAILURE);
-    else if (divergence === undefined && this.#divergence !== undefined) this.#deps.intake.reopen();
+      this.#deps.requestAdmission.close(DIVERGED_FAILURE);
+    else if (divergence === undefined && this.#divergence !== undefined)
+      this.#deps.requestAdmission.reopen();
     this.#divergence = divergence;
   }
 
@@ -314,8 +315,8 @@ export class DigestComparison {
 
 interface QuarantineDeps {
   readonly state: State;
-  readonly changes: OriginQueue;
-  readonly intake: RequestAdmission;
+  readonly originQueue: OriginQueue;
+  readonly requestAdmission: RequestAdmission;
   readonly host: ConnectionHandler;
   changed(isOn: boolean): void;
 }
@@ -347,20 +348,29 @@ export function detectLostWrites(
  */
 export type Quarantine = ReturnType<typeof createQuarantine>;
 
-export function createQuarantine({ state, changes, intake, host, changed }: QuarantineDeps) {
+export function createQuarantine({
+  state,
+  originQueue,
+  requestAdmission,
+  host,
+  changed,
+}: QuarantineDeps) {
   let phase: 'none' | 'refetching' | 'refetched' = 'none';
   return {
     get isOn(): boolean {
       return phase !== 'none';
     },
     begin(): void {
-      assert(phase === 'none' && changes.count === 0, 'quarantine can begin only at startup');
+      assert(phase === 'none' && originQueue.count === 0, 'quarantine can begin only at startup');
       phase = 'refetching';
       changed(true);
-      intake.close(QUARANTINED_FAILURE);
+      requestAdmission.close(QUARANTINED_FAILURE);
       // Propose the barrier entry whose application ends the quarantine. It is the first proposal
       // since the process started, so no client request can precede it.
-      proposeBarrier(changes, host, { deliver: () => {}, deadlineMs: Number.POSITIVE_INFINITY });
+      proposeBarrier(originQueue, host, {
+        deliver: () => {},
+        deadlineMs: Number.POSITIVE_INFINITY,
+      });
     },
     /**
      * Returns true exactly once, when the quarantined member has caught up with the leader (its
@@ -368,7 +378,7 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
      */
     takeRefetched(): boolean {
       if (phase !== 'refetching') return false;
-      if (state.tree.originNumber(changes.member, changes.boot) === 0) return false;
+      if (state.tree.originNumber(originQueue.member, originQueue.boot) === 0) return false;
       phase = 'refetched';
       return true;
     },
@@ -376,7 +386,7 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       assert(phase === 'refetched', 'quarantine can end only after the state is refetched');
       phase = 'none';
       changed(false);
-      intake.reopen();
+      requestAdmission.reopen();
     },
   };
 }

@@ -1,9 +1,9 @@
 /**
  * The leader's session expiry timers (a timer wheel), covering session timeouts and disconnect
  * grace periods. They run on *credited* time: each tick adds at most two tick lengths, so a pause
- * of the leader does not expire sessions (contract S6). The timers are not replicated; a new leader
- * restarts all of them. This class only finds due sessions; the caller proposes their expiry after
- * a quorum round.
+ * of the leader does not expire sessions (guarantee S6). The timers are not replicated; a new
+ * leader restarts all of them. This class only finds due sessions; the caller proposes their expiry
+ * after a quorum round.
  *
  * Invariant: no session is due before its timeout (or grace) has elapsed in credited time since its
  * last touch.
@@ -265,7 +265,7 @@ export class SessionExpiryWheel {
 
   /**
    * Counts a disconnect. Many at once indicate a proxy or network failure rather than crashes, so
-   * grace periods are cancelled (contract 6).
+   * grace periods are cancelled (guarantees, section 6).
    */
   #countDrop(): void {
     this.#drops.push(this.now);
@@ -331,7 +331,7 @@ interface IdleTimer
 /**
  * Leader task that deletes expired items: empty containers, TTL nodes, and overrides past their
  * `until`. Idle time is counted in credited session ticks, so pauses and clock jumps expire nothing
- * (contract S6), and a new leader restarts the count. Each tick scans a bounded batch of
+ * (guarantee S6), and a new leader restarts the count. Each tick scans a bounded batch of
  * candidates, and a pending deletion is never proposed twice.
  */
 export class Reaper {

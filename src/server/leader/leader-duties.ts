@@ -1,7 +1,7 @@
 /**
  * The leader's duties beyond Raft: accepting forwarded commands in order, running the timers of
  * sessions and health checks, reaping expired nodes, and proposing expiries, each after a quorum
- * round that started past the deadline (contract S4, S5). None of this state survives the loss of
+ * round that started past the deadline (guarantees S4, S5). None of this state survives the loss of
  * leadership.
  */
 import { getRequiredVersion } from '../../codec/command.js';
@@ -53,7 +53,7 @@ interface LeaderDutiesDeps {
   readonly clock: Clock;
   readonly clocks: Pick<MemberClocks, 'elapsedSince'>;
   readonly log: LeaderLog;
-  readonly rounds: ReadIndexRounds;
+  readonly readIndexRounds: ReadIndexRounds;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
 
@@ -268,7 +268,7 @@ export class LeaderDuties {
 
   /**
    * Resets the session's expiry timer because one of its requests was applied, which counts as a
-   * heartbeat (contract S7).
+   * heartbeat (guarantee S7).
    */
   sessionActive(session: SessionId, epoch: number): void {
     if (this.#isOpen) this.#sessionTimers.touch(session, epoch);
@@ -404,7 +404,7 @@ export class LeaderDuties {
 
   #whenConfirmed(callback: (committed: Index) => void): void {
     const leadershipCount = this.#leadershipCount;
-    this.#deps.rounds.enqueue((committed) => {
+    this.#deps.readIndexRounds.enqueue((committed) => {
       if (this.#isOpen && this.#leadershipCount === leadershipCount) callback(committed);
     });
   }
@@ -465,7 +465,7 @@ interface LeadershipDeps {
   readonly clock: Clock;
   readonly raft: Raft;
   readonly peers: Peers;
-  readonly leading: LeaderDuties;
+  readonly leaderDuties: LeaderDuties;
   /** Called when the leader or the term changes. */
   onLeaderChanged(): void;
 }
@@ -515,13 +515,13 @@ export class Leadership {
    * in this event-loop iteration.
    */
   syncWithRaft(): boolean {
-    const { leading, raft } = this.#deps;
+    const { leaderDuties, raft } = this.#deps;
     const hasLeaderChanged = this.#detectLeaderChange();
     if (raft.isReady && this.#openAt === undefined) this.#openAt = raft.commitIndex;
-    if (this.#openAt === undefined || leading.isOpen)
+    if (this.#openAt === undefined || leaderDuties.isOpen)
       return hasLeaderChanged && raft.leader !== undefined;
     if (this.#deps.state.tree.revision < this.#openAt) return hasLeaderChanged;
-    leading.open();
+    leaderDuties.open();
     return true;
   }
 
@@ -568,7 +568,7 @@ export class Leadership {
     this.#lastSeenLeader = { leader, term };
     this.#openAt = undefined;
     this.#hasTriedTransfer = false;
-    this.#deps.leading.close();
+    this.#deps.leaderDuties.close();
     this.#deps.onLeaderChanged();
     return true;
   }

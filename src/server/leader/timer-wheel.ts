@@ -13,8 +13,8 @@ export interface Instant {
 
 /**
  * A clock that runs on *credited* time: each step adds at most two tick lengths, so a pause of the
- * leader expires nothing (contract S6). It also decides for every kind of timer how overload
- * postpones it (contract S19).
+ * leader expires nothing (guarantee S6). It also decides for every kind of timer how overload
+ * postpones it (guarantee S19).
  */
 export class CreditedClock {
   readonly #tickMs: number;

@@ -52,7 +52,7 @@ export interface MembershipChangesDeps {
   readonly outgoing: Pick<PeerOutbox, 'send'>;
   /** Returns the status of this member. */
   status(): MemberStatus;
-  upgrade(request: UpgradeRequest, respond: (respond: MembershipResponse) => void): void;
+  upgrade(request: UpgradeRequest, respond: (response: MembershipResponse) => void): void;
 }
 
 /**
@@ -292,7 +292,7 @@ export interface MembershipRequestsDeps {
 const RESPONSE_TIMEOUT_MS_DEFAULT = 5_000;
 
 interface PendingRequest {
-  readonly respond: (respond: MembershipResponse) => void;
+  readonly respond: (response: MembershipResponse) => void;
   readonly deadlineMs: number;
 }
 
@@ -321,7 +321,7 @@ export class MembershipRequestForwarder {
   submit(
     request: MembershipRequest,
     timeoutMs: number,
-    respond: (respond: MembershipResponse) => void,
+    respond: (response: MembershipResponse) => void,
   ): void {
     const { raft, clocks, clock, outgoing } = this.#deps;
     const { leader } = raft;
@@ -404,7 +404,7 @@ export interface ClusterUpgradesDeps {
   readonly clock: Clock;
   readonly raft: Pick<Raft, 'term' | 'configuration'>;
   readonly peers: Peers;
-  readonly leading: { readonly isOpen: boolean; propose(body: LeaderCommand): void };
+  readonly leaderDuties: { readonly isOpen: boolean; propose(body: LeaderCommand): void };
 }
 
 /** An upgrade request that has been proposed and is waiting to be applied. */
@@ -442,8 +442,8 @@ export class ClusterUpgrades {
   }
 
   tick(nowMs: number): void {
-    const { leading, raft, state } = this.#deps;
-    if (!leading.isOpen || nowMs - this.#lastCheckAtMs < this.#tuning.statusMs) return;
+    const { leaderDuties, raft, state } = this.#deps;
+    if (!leaderDuties.isOpen || nowMs - this.#lastCheckAtMs < this.#tuning.statusMs) return;
     this.#lastCheckAtMs = nowMs;
     const { tree } = state;
     if (!tree.isVersionAuto) return;
@@ -455,19 +455,19 @@ export class ClusterUpgrades {
     if (version <= tree.version) return;
     if (this.#proposed?.term === term && this.#proposed.version === version) return;
     this.#proposed = { term, version };
-    leading.propose({ kind: 'raiseVersion', version });
+    leaderDuties.propose({ kind: 'raiseVersion', version });
   }
 
   handleRequest(
     { isAuto, isDryRun, by: operator }: UpgradeRequest,
     respond: PendingUpgrade['respond'],
   ): void {
-    const { leading, raft, state } = this.#deps;
+    const { leaderDuties, raft, state } = this.#deps;
     const { term } = raft;
     // Discard requests from earlier terms: they were dropped, or their outcome cannot be
     // determined.
     this.#pending = this.#pending.filter((item) => item.term === term);
-    if (!leading.isOpen || this.#pending.length >= MEMBERSHIP_REQUESTS_MAX)
+    if (!leaderDuties.isOpen || this.#pending.length >= MEMBERSHIP_REQUESTS_MAX)
       return respond(
         rejectedResponse('BEHIND', 'the leader is not ready for an upgrade: try again'),
       );
@@ -479,7 +479,7 @@ export class ClusterUpgrades {
     if (plan.type === 'refused') return respond(rejectedResponse(plan.code, plan.text));
     if (plan.type === 'nothing' || isDryRun) return respond(successResponse(plan.text));
     this.#pending.push({ term, text: plan.text, respond });
-    leading.propose({ kind: 'upgrade', version: plan.version, isAuto, ...operator });
+    leaderDuties.propose({ kind: 'upgrade', version: plan.version, isAuto, ...operator });
   }
 
   /**

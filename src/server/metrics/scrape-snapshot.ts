@@ -107,9 +107,9 @@ interface CheckCount {
 function readCoreStats({
   clients,
   writeAdmission,
-  rounds,
+  readIndexRounds,
   forwarding,
-  leading,
+  leaderDuties,
   integrity,
   overload,
   peers,
@@ -124,12 +124,12 @@ function readCoreStats({
     watches: watches.count,
     laggingWatches: [...connections].reduce((sum, { laggingCount }) => sum + laggingCount, 0),
     resyncs: watches.resyncs,
-    rounds: rounds.startedCount,
+    rounds: readIndexRounds.startedCount,
     forwarded: forwarding.forwarded,
-    reaps: leading.reaps,
-    checkExpiries: { ...leading.checkExpiries },
+    reaps: leaderDuties.reaps,
+    checkExpiries: { ...leaderDuties.checkExpiries },
     isOverloaded: overload.isOverloaded,
-    postponedMs: leading.postponedMs,
+    postponedMs: leaderDuties.postponedMs,
     shedHandshakes: clients.handshakes.shedCount,
     agreements,
     mismatches: mismatches + peers.fencings,
@@ -179,7 +179,9 @@ export function createSnapshotReader(
       nodes: tree.nodeCount,
       ...counts,
       health,
-      departures: core.parts.recent.departures.list(counts.instances.map(({ service }) => service)),
+      departures: core.parts.recentEvents.departures.list(
+        counts.instances.map(({ service }) => service),
+      ),
       calls: readCallStats(core.parts.clients.calls),
       callers: member.countCallers(),
       failureTolerance: computeFailureTolerance(member),
@@ -196,7 +198,7 @@ export function createSnapshotReader(
 function readResourceUsage({ core, connections }: Member): ScrapeSnapshot['resources'] {
   const { calls, sendBufferBudget } = connections;
   return {
-    ...core.parts.clients.intake.resourceUsage,
+    ...core.parts.clients.requestAdmission.resourceUsage,
     connections: { used: connections.authorizedCount, limit: connections.limit },
     calls: { used: calls.used, limit: calls.limit },
     send_buffer_bytes: { used: sendBufferBudget.used, limit: sendBufferBudget.limit },

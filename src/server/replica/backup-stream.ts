@@ -12,11 +12,11 @@ import type { Revision } from '../../model/id-types.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
 import { BARRIER_READ } from '../clients/authz-precheck.js';
 import { BACKUP_CHUNK_BYTES, BACKUP_PAUSE_MS, BACKUP_START_TIMEOUT_MS } from '../limits.js';
-import type { Attachment, Delivery, Service } from '../member-api.js';
+import type { Attachment, Delivery, MemberApi } from '../member-api.js';
 import type { Checkpointer } from './checkpointer.js';
 
 export interface BackupDeps {
-  readonly service: Pick<Service, 'attach' | 'status'>;
+  readonly service: Pick<MemberApi, 'attach' | 'status'>;
   readonly checkpointer: Pick<Checkpointer, 'waitForCheckpoint' | 'latest'>;
   readonly serve: (request: CheckpointRequest, bytesMax: number) => AsyncIterable<CheckpointChunk>;
   readonly clock: Time;
@@ -79,7 +79,7 @@ async function openCheckpointWithRetry(
  * Performs a linearizable read, and returns a locally applied revision that includes every write
  * committed before the call.
  */
-function readCommittedRevision(service: Pick<Service, 'attach'>): Promise<Revision> {
+function readCommittedRevision(service: Pick<MemberApi, 'attach'>): Promise<Revision> {
   let clientConnection: Attachment;
   return new Promise<Revision>((resolve, reject) => {
     const onDelivery = (delivery: Delivery): void => {

@@ -2,7 +2,7 @@
  * Applies committed log batches to the state machine. Each entry is decoded once and applied, its
  * events are published to watches, and its outcome is returned to the client if it was submitted
  * through this member. Events are queued before responses, so an event precedes every newer read
- * (contract W10).
+ * (guarantee W10).
  */
 import { decodeCommand, getRequiredVersion, peekEnvelope } from '../../codec/command.js';
 import { decodeConfiguration } from '../../codec/log-batch.js';
@@ -50,16 +50,16 @@ const STEP_EVENTS = 1_000;
 
 export interface ApplierDeps {
   readonly state: State;
-  readonly changes: OriginQueue;
+  readonly originQueue: OriginQueue;
   readonly reads: ReadScheduler;
   readonly watches: WatchHub;
-  readonly intake: Pick<RequestAdmission, 'watchInstance'>;
+  readonly requestAdmission: Pick<RequestAdmission, 'watchInstance'>;
   readonly sessions: SessionTracker;
   readonly authorizer: ReadAuthorizer;
-  readonly recent: RecentEvents;
+  readonly recentEvents: RecentEvents;
   readonly counts: Pick<InstanceCounts, 'onApplied' | 'clear'>;
   readonly routing: Pick<RoutingIndex, 'onApplied' | 'clear'>;
-  readonly leading: { eventsApplied(events: ApplyResult['events']): void };
+  readonly leaderDuties: { eventsApplied(events: ApplyResult['events']): void };
   /** Called for commands that a leader proposed on its own, whichever member was the leader. */
   onLeaderCommandApplied(body: CommandBody, revision: Revision): void;
 }
@@ -133,8 +133,8 @@ export class Applier {
     this.#deps.sessions.reconcile();
     this.#deps.counts.clear();
     this.#deps.routing.clear();
-    this.#deps.recent.backfillDepartures();
-    this.#deps.recent.services.reset(appliedAt.time);
+    this.#deps.recentEvents.backfillDepartures();
+    this.#deps.recentEvents.services.reset(appliedAt.time);
   }
 
   /**
@@ -142,12 +142,12 @@ export class Applier {
    * applied on this member, so their outcomes are unknown.
    */
   #failReplacedWrites(): void {
-    const { changes, reads, state } = this.#deps;
-    const lastAppliedNumber = state.tree.originNumber(changes.member, changes.boot);
+    const { originQueue, reads, state } = this.#deps;
+    const lastAppliedNumber = state.tree.originNumber(originQueue.member, originQueue.boot);
     const reason = 'this member was refetching its state';
     const lastSlots = new Map<ClientConnection, Slot>();
-    while (changes.applied < lastAppliedNumber) {
-      const slot = changes.markApplied(changes.applied + 1);
+    while (originQueue.applied < lastAppliedNumber) {
+      const slot = originQueue.markApplied(originQueue.applied + 1);
       slot.connection.fail(slot, unknownOutcome('UNAVAILABLE', reason));
       lastSlots.set(slot.connection, slot);
     }
@@ -193,15 +193,15 @@ export class Applier {
   /** Applies a command, and returns the number of its events. */
   #applyOne(tree: Tree, command: Command, context: EntryContext): number {
     const { envelope, body } = command;
-    const { changes, reads, sessions } = this.#deps;
-    if (this.#isFromThisMember(envelope)) reads.runBefore(changes.next);
+    const { originQueue, reads, sessions } = this.#deps;
+    if (this.#isFromThisMember(envelope)) reads.runBefore(originQueue.next);
     const result = tree.apply(command, context);
     if (result.applied === undefined) return 0;
     this.#deps.watches.publish(result.events);
     this.#deps.counts.onApplied(result.events, context.time);
     this.#deps.routing.onApplied(result.events);
-    this.#deps.recent.onApplied(result, context.time);
-    this.#deps.leading.eventsApplied(result.events);
+    this.#deps.recentEvents.onApplied(result, context.time);
+    this.#deps.leaderDuties.eventsApplied(result.events);
     if (result.session !== undefined) sessions.onSessionChanged(result.session);
     sessions.onActive(envelope);
     if (envelope.origin.number === 0) this.#deps.onLeaderCommandApplied(body, context.revision);
@@ -215,7 +215,7 @@ export class Applier {
   #respondToOrigin(envelope: Envelope, { applied, missingGrant: denial }: ApplyResult): void {
     if (applied === undefined || !this.#isFromThisMember(envelope)) return;
     if (denial !== undefined) this.#deps.authorizer.recordDenial(envelope.identities, denial);
-    const slot = this.#deps.changes.markApplied(envelope.origin.number);
+    const slot = this.#deps.originQueue.markApplied(envelope.origin.number);
     const { outcome, revision, registered } = applied;
     const { connection, id } = slot;
     if (envelope.kind === 'cancel') failCancelledWrite(slot, envelope, outcome);
@@ -226,7 +226,7 @@ export class Applier {
       slot.watchesInstance &&
       writeOutcome.type === 'registered' &&
       revision === this.#deps.state.tree.revision &&
-      this.#deps.intake.watchInstance(slot, writeOutcome.path);
+      this.#deps.requestAdmission.watchInstance(slot, writeOutcome.path);
     connection.complete(slot, { type: 'outcome', id, outcome, revision, registered, isWatching });
     if (isWatching) connection.release(slot);
   }
@@ -236,8 +236,12 @@ export class Applier {
    * submitted.
    */
   #isFromThisMember({ origin: { member, boot, number } }: Envelope): boolean {
-    const { changes } = this.#deps;
-    return number === changes.applied + 1 && member === changes.member && boot === changes.boot;
+    const { originQueue } = this.#deps;
+    return (
+      number === originQueue.applied + 1 &&
+      member === originQueue.member &&
+      boot === originQueue.boot
+    );
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Filters watch events by ACL. Each event is checked against its node's ACL both at the time of the
- * event and now (contract W11), and against the ACLs of its ancestors, as a listing would be.
+ * event and now (guarantee W11), and against the ACLs of its ancestors, as a listing would be.
  * Connections with the same identities share the filtered batch, so that a protocol adapter encodes
  * it only once.
  */

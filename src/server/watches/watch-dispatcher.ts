@@ -200,7 +200,7 @@ export class WatchHub {
     for (const watch of channel.watches) {
       if (watch.position !== undefined) continue;
       const { subscriber } = watch;
-      // A connection must receive events in revision order (contract W10). If it has a lagging
+      // A connection must receive events in revision order (guarantee W10). If it has a lagging
       // watch, this watch must lag too, so that they catch up together.
       const isBehind = subscriber.isBlocked || subscriber.laggingCount > 0;
       if (isBehind || remainingBudget === 0) {
@@ -261,7 +261,7 @@ const EMPTY_PAGE: SnapshotPage = { nodes: [], next: undefined };
 /**
  * Catches up a connection's lagging watches together: first events from the history, in revision
  * order across all watches, then pending snapshot pages. A watch whose position was compacted gets
- * a resync snapshot (contract W7: events are never dropped silently). It respects backpressure, so
+ * a resync snapshot (guarantee W7: events are never dropped silently). It respects backpressure, so
  * a slow client costs only a position, not a queue.
  */
 class WatchCatchUp {

@@ -34,7 +34,7 @@ import { failOverdueWrite, getProposalTimeoutMs, usesSeqIfCancelled } from './wr
 
 interface ForwardingDeps {
   readonly raft: Pick<Raft, 'leader' | 'role'>;
-  readonly changes: OriginQueue;
+  readonly originQueue: OriginQueue;
   readonly clocks: MemberClocks;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
@@ -61,16 +61,16 @@ export class WriteForwarder {
    * event-loop iteration.
    */
   dispatch(nowMs: number): void {
-    const { raft, changes, outgoing, clocks } = this.#deps;
+    const { raft, originQueue, outgoing, clocks } = this.#deps;
     this.#trackPause(nowMs);
     const { leader } = raft;
-    if (leader === undefined || !changes.hasUnsent || nowMs < this.#heldUntilMs) return;
+    if (leader === undefined || !originQueue.hasUnsent || nowMs < this.#heldUntilMs) return;
     const sentAt = clocks.estimate(leader);
     if (sentAt === undefined) return;
-    const { boot } = changes;
-    for (const { first, batch } of changes.takeUnsent(this.#tuning.forwardWindowBytes)) {
+    const { boot } = originQueue;
+    for (const { first, batch } of originQueue.takeUnsent(this.#tuning.forwardWindowBytes)) {
       if (raft.role !== 'leader') this.forwarded += batch.count;
-      const { timeoutsMs, usesSeq } = changes.getDeadlines(first, batch.count, nowMs);
+      const { timeoutsMs, usesSeq } = originQueue.getDeadlines(first, batch.count, nowMs);
       outgoing.send(leader, { type: 'forward', boot, first, batch, sentAt, timeoutsMs, usesSeq });
     }
   }
@@ -85,7 +85,7 @@ export class WriteForwarder {
     this.#dispatchedAtMs = nowMs;
     if (this.#pauseMs > 0) {
       if (nowMs < this.#heldUntilMs) return;
-      this.#deps.changes.cancelUnsentDueBy(nowMs + this.#pauseMs);
+      this.#deps.originQueue.cancelUnsentDueBy(nowMs + this.#pauseMs);
       this.#pauseMs = 0;
     } else if (gapMs > CONFIRMATION_AGE_MS_MAX) {
       this.#pauseMs = gapMs;
@@ -98,9 +98,9 @@ export class WriteForwarder {
    * now.
    */
   handleReply(from: MemberId, reply: ForwardReply): void {
-    const { raft, changes } = this.#deps;
-    if (from !== raft.leader || reply.boot !== changes.boot) return;
-    if (reply.accepting) changes.rewind(reply.next);
+    const { raft, originQueue } = this.#deps;
+    if (from !== raft.leader || reply.boot !== originQueue.boot) return;
+    if (reply.accepting) originQueue.rewind(reply.next);
     else this.#progressAtMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -109,13 +109,13 @@ export class WriteForwarder {
    * `forwardRetryMs`.
    */
   tick(nowMs: number): void {
-    const { changes } = this.#deps;
-    if (changes.count === 0 || changes.applied !== this.#appliedAtProgress) {
-      this.#appliedAtProgress = changes.applied;
+    const { originQueue } = this.#deps;
+    if (originQueue.count === 0 || originQueue.applied !== this.#appliedAtProgress) {
+      this.#appliedAtProgress = originQueue.applied;
       this.#progressAtMs = nowMs;
     } else if (nowMs - this.#progressAtMs >= this.#tuning.forwardRetryMs) {
       this.#progressAtMs = nowMs;
-      changes.rewind();
+      originQueue.rewind();
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Applies the commands that open, attach, close and expire sessions. This code never reads a clock:
  * the leader's timers decide when to propose an expiry, and applying it checks that the session has
- * not been active since (contract 5, 6).
+ * not been active since (guarantees, sections 5, 6).
  */
 
 import { quotaKey } from '../../admission/fair-share.js';
@@ -179,7 +179,7 @@ function toAttachedOutcome(session: SessionRecord): SessionAttached {
 }
 
 /**
- * Ends a session and deletes all its ephemeral nodes at this one revision, in path order (contract
+ * Ends a session and deletes all its ephemeral nodes at this one revision, in path order (guarantee
  * S12).
  */
 function endSession(session: SessionRecord, cause: SessionEndCause, context: ApplyContext): number {

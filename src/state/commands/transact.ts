@@ -1,6 +1,6 @@
 /**
  * Applies transactions: checks the guards (preconditions on nodes), then runs the operations in
- * order. Any rejection rolls back the whole transaction (contract 10).
+ * order. Any rejection rolls back the whole transaction (guarantees, section 10).
  */
 import { unreachable } from '../../lib/assert.js';
 import { NO_AUTHOR } from '../../model/audit-records.js';

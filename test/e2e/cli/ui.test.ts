@@ -5,7 +5,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { ClusterView, OverviewView, ServiceView } from '../../../src/model/ui-views.js';
+import type { ClusterView, OverviewView, ServicePageView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
 import { Processes } from '../../support/processes.js';
@@ -67,7 +67,7 @@ test(
     }, WAIT_TIMEOUT_MS);
     const [lostAlert] = await fetchAlerts();
     expect(lostAlert!.since).toBeGreaterThanOrEqual(killedAt);
-    const { departures } = await fetchView<ServiceView>('service?name=web');
+    const { departures } = await fetchView<ServicePageView>('service?name=web');
     expect(departures).toMatchObject([{ id: 'b', reason: 'disconnected' }]);
     await processes.run('services', 'set', 'web', '--expect', '3');
     await vi.waitFor(async () => {

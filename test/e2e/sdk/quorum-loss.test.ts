@@ -1,6 +1,6 @@
 /**
  * Tests that live servers stay registered when the quorum is lost, or all members are killed, for
- * longer than the session timeout (contract S18). Runs real member processes, and checks both a
+ * longer than the session timeout (guarantee S18). Runs real member processes, and checks both a
  * subscriber's instance list and the cluster's deregistration records. A full-length run has 60 SDK
  * servers, the default session timeout, and ten outages of 20 s each.
  */

@@ -15,7 +15,7 @@ import { instance } from '../../support/instance.js';
 import { roundTrip, type Target } from '../target.js';
 
 const SUBJECT = { service: 's', filter: { zone: 'z' } };
-const HEADER = 'rollcall saved roll 1\n';
+const HEADER = 'rollcall instance cache 1\n';
 const TRAILER_BYTES = 'sha256 \n'.length + 64;
 
 function createInstance(id: string, fields: Partial<Instance> = {}): Instance {

@@ -71,7 +71,7 @@ async function fillCache(endpoints: readonly string[]): Promise<string> {
   const agent = await startAgent(endpoints, { cacheDir });
   await agent.expectRead(WEB, { ports: [80], isStale: false });
   await vi.waitFor(
-    async () => expect(await readdir(cacheDir)).toEqual([expect.stringMatching(/\.roll$/)]),
+    async () => expect(await readdir(cacheDir)).toEqual([expect.stringMatching(/\.instances$/)]),
     POLL,
   );
   await agent.close();

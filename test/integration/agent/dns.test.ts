@@ -103,10 +103,10 @@ test('while the cluster is down, also after a restart, cached names resolve and 
   await expectOutage(first);
   await first.close();
   const findFiles = async () =>
-    (await readdir(cacheDir, { recursive: true })).filter((name) => name.endsWith('.roll'));
+    (await readdir(cacheDir, { recursive: true })).filter((name) => name.endsWith('.instances'));
   await poll(findFiles).toContainEqual(expect.stringMatching(/\bdb\./));
   await writeFile(
-    join(cacheDir, (await findFiles())[0]!, '..', 'none.0123456789abcdef.roll'),
+    join(cacheDir, (await findFiles())[0]!, '..', 'none.0123456789abcdef.instances'),
     'damaged',
   );
 

@@ -47,7 +47,7 @@ test('while the cluster is down, also after a restart, the agent serves its cach
   await expectIds(first.at.xds, 'web', ['a']);
   await first.close();
   await poll(() => readdir(cacheDir, { recursive: true })).toContainEqual(
-    expect.stringMatching(/\bweb\..*\.roll$/),
+    expect.stringMatching(/\bweb\..*\.instances$/),
   );
 
   await using second = await startAgentApis(cluster.endpoints, { cacheDir });

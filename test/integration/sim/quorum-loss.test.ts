@@ -3,7 +3,7 @@
  * S18). Runs the production SDK and gRPC handlers in virtual time.
  *
  * The test uses few instances on purpose. When many clients disconnect at once, the leader cancels
- * their disconnect grace periods (contract G3), which would hide a session that wrongly expires
+ * their disconnect grace periods (guarantee G3), which would hide a session that wrongly expires
  * early.
  */
 import { expect, test } from 'vitest';

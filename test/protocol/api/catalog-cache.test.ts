@@ -10,7 +10,7 @@ import { SharedTicker } from '../../../src/api/shared-ticker.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
 import { asRevision } from '../../../src/model/id-types.js';
-import type { Service, Sink } from '../../../src/server/member-api.js';
+import type { MemberApi, Sink } from '../../../src/server/member-api.js';
 import { connect } from '../../support/client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
@@ -70,7 +70,7 @@ test('a blocking query returns on the next change of its service, and ignores ot
 test('a blocking query is not woken when the member regains its leader and nothing has changed', async () => {
   const sinks: Sink[] = [];
   const member = harness.member.service;
-  const attach: Service['attach'] = (options, sink) => {
+  const attach: MemberApi['attach'] = (options, sink) => {
     sinks.push(sink);
     return member.attach(options, sink);
   };
@@ -295,7 +295,7 @@ test('the catalog-wide index is the same in a newly created cache as in a long-r
 test('reads of unknown services keep a bounded number of watches, and evict no blocking query', async () => {
   const member = harness.member.service;
   let [opened, closed] = [0, 0];
-  const attach: Service['attach'] = (options, sink) => {
+  const attach: MemberApi['attach'] = (options, sink) => {
     const attachment = member.attach(options, sink);
     const close = attachment.close.bind(attachment);
     opened++;

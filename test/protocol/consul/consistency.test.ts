@@ -4,7 +4,7 @@ import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
 import type { ProtocolServer } from '../../../src/api/protocol-adapter.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
-import type { Service } from '../../../src/server/member-api.js';
+import type { MemberApi } from '../../../src/server/member-api.js';
 import { MemoryMember } from '../../../src/testing/memory-member.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { KvClient, toBase64 } from '../../support/protocols/consul/kv.js';
@@ -14,7 +14,7 @@ import { startTestCluster, type TestCluster } from '../../support/test-cluster.j
 
 interface ConsulMember {
   readonly name: string;
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly server: ProtocolServer;
   readonly kv: KvClient;
 }

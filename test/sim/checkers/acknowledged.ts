@@ -1,8 +1,8 @@
 /**
- * Checks that the write results that clients received match what happened (contract C1, C6, C7). An
- * acknowledged write is in the log at its revision with the same body and outcome. A write reported
- * as not applied is absent. A write with an unknown outcome appears at most once. The log contains
- * no write that no client requested.
+ * Checks that the write results that clients received match what happened (guarantee C1, C6, C7).
+ * An acknowledged write is in the log at its revision with the same body and outcome. A write
+ * reported as not applied is absent. A write with an unknown outcome appears at most once. The log
+ * contains no write that no client requested.
  */
 import type { AppliedEntry, Checker, History, OperationRecord, Violation } from './history.js';
 import { outcomeDifference } from './model/equal.js';

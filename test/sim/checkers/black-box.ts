@@ -1,6 +1,6 @@
 /**
  * Black-box linearizability checker: tests whether the results that clients saw are consistent with
- * a single tree (contract C2, C3), without trusting any revision. It is slow, and serves as a
+ * a single tree (guarantee C2, C3), without trusting any revision. It is slow, and serves as a
  * cross-check of the revision-based checkers. Partitions that need too many search steps are
  * counted as undecided.
  */

@@ -1,5 +1,5 @@
 /**
- * Checks that a dead client's session expires in time once all faults have healed (contract S8,
+ * Checks that a dead client's session expires in time once all faults have healed (guarantee S8,
  * I13).
  */
 import type { Checker, SessionRecord } from './history.js';

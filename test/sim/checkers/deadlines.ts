@@ -1,7 +1,7 @@
 /**
- * Checks that every call ends by its deadline whatever happens to the cluster (contract 4, C7), and
- * that no call is still open past its deadline when the run ends. A call stops counting when its
- * client dies.
+ * Checks that every call ends by its deadline whatever happens to the cluster (guarantees, section
+ * 4, C7), and that no call is still open past its deadline when the run ends. A call stops counting
+ * when its client dies.
  */
 import type { Checker, History, OperationRecord, Violation } from './history.js';
 

@@ -1,5 +1,5 @@
 /**
- * Checks that ephemeral nodes live and die with their session (contract S1, S12, I12). They are
+ * Checks that ephemeral nodes live and die with their session (guarantee S1, S12, I12). They are
  * deleted only for allowed causes, all nodes of a session are deleted at the revision that ends it,
  * and an ended session creates none.
  */

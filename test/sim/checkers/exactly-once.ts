@@ -1,6 +1,6 @@
 /**
  * Checks that each (session, seq) has one result, however often and on whichever member it is
- * retried (contract C6, I14). It uses only the results that clients received; another checker
+ * retried (guarantee C6, I14). It uses only the results that clients received; another checker
  * verifies against the log that the write was applied once.
  */
 import type { Checker, OperationRecord, Violation } from './history.js';

@@ -1,5 +1,5 @@
 /**
- * Checks mutual exclusion and fencing tokens (contract L1, L2, I19) as applications see them. A
+ * Checks mutual exclusion and fencing tokens (guarantee L1, L2, I19) as applications see them. A
  * client holds a resource from the grant until it releases it or is notified that it was lost.
  * Tokens increase with every grant, and a fenced register never rejects the current holder.
  */

@@ -1,5 +1,5 @@
 /**
- * Checks contract S13: a client must consider its session LOST before any other client can observe
+ * Checks guarantee S13: a client must consider its session LOST before any other client can observe
  * the expiry, unless it has died by then. Clients that do not track their session state are not
  * checked.
  */

@@ -1,6 +1,6 @@
 /**
- * Checks that a read returns the state at its revision (contract C2-C4). If the response carries no
- * revision, some revision must match it: for a linearizable read, no older than any write
+ * Checks that a read returns the state at its revision (guarantee C2-C4). If the response carries
+ * no revision, some revision must match it: for a linearizable read, no older than any write
  * acknowledged before the read began, and no newer than what could have been committed when it
  * ended. Rejections without a revision are checked the same way.
  */

@@ -1,5 +1,5 @@
 /**
- * Checks that revision order matches real-time order (linearizability, contract C2, C3). An
+ * Checks that revision order matches real-time order (linearizability, guarantee C2, C3). An
  * operation that completed before a write began has a lower revision than the write; one that
  * completed before a linearizable read began has no higher revision than the read. No response has
  * a revision that no member had applied when it arrived.

@@ -1,5 +1,5 @@
 /**
- * Checks that ordering and fencing numbers only increase (contract Q1, L2, I18): the sequence
+ * Checks that ordering and fencing numbers only increase (guarantee Q1, L2, I18): the sequence
  * numbers assigned under a parent for as long as that parent exists, and the incarnations of each
  * instance ID in the catalog.
  */

@@ -1,5 +1,5 @@
 /**
- * Checks that no session ends early (contract S2-S6, G1-G3, I11):
+ * Checks that no session ends early (guarantee S2-S6, G1-G3, I11):
  *
  * - By expiry: not until its timeout has passed since the last acknowledged heartbeat was sent.
  * - By grace: only if the client closed its current connection, and not until the grace period has

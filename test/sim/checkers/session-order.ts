@@ -1,5 +1,5 @@
 /**
- * Checks ordering within a session (contract C4, C5). Writes are applied and acknowledged in
+ * Checks ordering within a session (guarantee C4, C5). Writes are applied and acknowledged in
  * sequence-number order, reads keep their position among the writes, and no read returns a revision
  * older than one that the session has already observed.
  */

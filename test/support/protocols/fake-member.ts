@@ -5,7 +5,7 @@ import { createApiContext } from '../../../src/api/api-context.js';
 import type { ProtocolContext } from '../../../src/api/protocol-adapter.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
-import type { Service, ServiceStatus } from '../../../src/server/member-api.js';
+import type { MemberApi, ServiceStatus } from '../../../src/server/member-api.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -36,7 +36,7 @@ export function createFakeMemberContext(
   status: Partial<ServiceStatus>,
   listen = '127.0.0.1:0',
 ): ProtocolContext {
-  const service: Service = {
+  const service: MemberApi = {
     connections: new ConnectionLimiter(),
     memberForwarder: {
       setHandler: () => {},
@@ -85,7 +85,7 @@ export function createFakeMemberContext(
 
 /** Creates the context of a listener that a test opens itself. It is closed when the test ends. */
 export function createProtocolContext(
-  service: Service,
+  service: MemberApi,
   overrides: Partial<ProtocolContext> = {},
 ): ProtocolContext {
   const metrics = createMetrics();

@@ -141,12 +141,14 @@ describe('disk cache files', () => {
     const name = fc.string({ minLength: 1, maxLength: 255, unit: 'grapheme' });
     fc.assert(
       fc.property(name, name, (a, b) => {
-        expect(getCacheFileName({ service: a })).toMatch(/^[a-z0-9_-]{1,60}\.[0-9a-f]{16}\.roll$/);
+        expect(getCacheFileName({ service: a })).toMatch(
+          /^[a-z0-9_-]{1,60}\.[0-9a-f]{16}\.instances$/,
+        );
         expect(getCacheFileName({ service: a }) === getCacheFileName({ service: b })).toBe(a === b);
       }),
     );
     expect(getCacheFileName({ service: 'Web' })).not.toBe(getCacheFileName({ service: 'web' }));
-    expect(getCacheFileName({ service: '../..' })).toMatch(/^_\.[0-9a-f]{16}\.roll$/);
+    expect(getCacheFileName({ service: '../..' })).toMatch(/^_\.[0-9a-f]{16}\.instances$/);
   });
 
   test('a reader always sees one complete cache file, even with concurrent writers', async () => {
@@ -197,12 +199,14 @@ describe('disk cache files', () => {
     const [staleTempFile, recentTempFile] = ['7-aa', '8-bb'].map(
       (tag) => `${getCacheFileName(CACHE_KEY)}.unfinished-${tag}`,
     );
-    for (const name of [staleTempFile!, recentTempFile!, 'notes.tmp', 'other.roll']) {
+    for (const name of [staleTempFile!, recentTempFile!, 'notes.tmp', 'other.instances']) {
       writeFileSync(join(dir, name), 'x');
       if (name !== recentTempFile) utimesSync(join(dir, name), 1, 1);
     }
     await files.cleanUp(Date.now());
-    expect(readdirSync(dir).sort()).toEqual([recentTempFile, 'notes.tmp', 'other.roll'].sort());
+    expect(readdirSync(dir).sort()).toEqual(
+      [recentTempFile, 'notes.tmp', 'other.instances'].sort(),
+    );
   });
 
   test('cleanup evicts the oldest cache files when there are too many', async () => {
@@ -225,7 +229,7 @@ test('a cache file is human-readable text', async () => {
   const dir = createCacheDir();
   await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList({ instances: instances('a') }));
   const lines = readFileSync(join(dir, getCacheFileName(CACHE_KEY)), 'utf8').split('\n');
-  expect(lines[0]).toBe('rollcall saved roll 1');
+  expect(lines[0]).toBe('rollcall instance cache 1');
   expect(JSON.parse(lines[1]!)).toMatchObject({ service: 's', revision: 9, instances: 1 });
   expect(lines[2]).toContain('"address":"127.0.0.1"');
 });

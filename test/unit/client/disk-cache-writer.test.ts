@@ -112,7 +112,10 @@ describe('writing the disk cache', () => {
 
   test('the disk cache logs a warning when it loads a corrupt file, and overwrites it', async () => {
     const dir = createCacheDir();
-    writeFileSync(join(dir, getCacheFileName(CACHE_KEY)), 'rollcall saved roll 1\n{}\nsha256 0\n');
+    writeFileSync(
+      join(dir, getCacheFileName(CACHE_KEY)),
+      'rollcall instance cache 1\n{}\nsha256 0\n',
+    );
     const { diskCache, log, read } = createDiskCache(dir);
     const cacheEntry = diskCache.open(createListSource(cachedInstanceList()).saveRequest);
     expect(await cacheEntry.load()).toBeUndefined();

@@ -1,6 +1,6 @@
 /**
  * Tests what a client reports about a cached instance list that is read right after a process
- * stall, before any timer has fired (contract 8).
+ * stall, before any timer has fired (guarantees, section 8).
  */
 import { expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';

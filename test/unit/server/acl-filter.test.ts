@@ -1,5 +1,5 @@
 /**
- * Tests ACL enforcement at watch delivery (contract W11). A client that may not read a node
+ * Tests ACL enforcement at watch delivery (guarantee W11). A client that may not read a node
  * receives neither its data nor notice of its changes, even if the ACL changes while the watch is
  * open (compare ZooKeeper's CVE-2024-23944).
  */

@@ -25,13 +25,13 @@ test('a step ends after an entry that changes a thousand nodes, and the next ste
   const view = { onApplied: ignore };
   const deps = {
     state: { tree },
-    changes: { applied: 0 },
+    originQueue: { applied: 0 },
     watches: { publish: ignore },
     sessions: { onActive: ignore },
     counts: view,
     routing: view,
-    recent: view,
-    leading: { eventsApplied: ignore },
+    recentEvents: view,
+    leaderDuties: { eventsApplied: ignore },
     onLeaderCommandApplied: ignore,
   } as unknown as ApplierDeps;
   const configuration = { voters: [], learners: [] };

@@ -54,7 +54,7 @@ class Leader {
       state: driver,
       clock: { nowMs: () => this.nowMs, wallMs: () => 0 },
       log: { term: asTerm(driver.term), stampMs: () => driver.time, propose },
-      rounds: this.#rounds,
+      readIndexRounds: this.#rounds,
       clocks: { elapsedSince: () => 0 },
       outgoing: { send: (_: unknown, message: PeerMessage) => void this.#replies.push(message) },
     };

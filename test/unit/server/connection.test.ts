@@ -1,6 +1,6 @@
 /**
  * Tests one client connection: what it sends, in which order, and what it holds back under
- * backpressure (contract C5, W10).
+ * backpressure (guarantee C5, W10).
  */
 import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';

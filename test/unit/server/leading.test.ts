@@ -21,12 +21,12 @@ class LeaderFixture {
   readonly driver = new Driver();
   readonly sent: (readonly [MemberId, PeerMessage])[] = [];
   readonly proposed: CommandBody[] = [];
-  readonly leading: LeaderDuties;
-  readonly rounds: ReadIndexRounds;
+  readonly leaderDuties: LeaderDuties;
+  readonly readIndexRounds: ReadIndexRounds;
   #round = 0;
 
   constructor() {
-    this.rounds = new ReadIndexRounds((id) => {
+    this.readIndexRounds = new ReadIndexRounds((id) => {
       this.#round = id;
     }, 150);
     const send = (to: MemberId, message: PeerMessage) => void this.sent.push([to, message]);
@@ -39,23 +39,23 @@ class LeaderFixture {
         stampMs: () => this.stampMs,
         propose: (batch: EntryBatch) => this.acceptsProposals && this.#propose(batch),
       },
-      rounds: this.rounds,
+      readIndexRounds: this.readIndexRounds,
       clocks: { elapsedSince: () => 0 },
       outgoing: { send },
     };
-    this.leading = new LeaderDuties(deps, { sessionTickMs: 100, containerIdleMs: 1_000 });
+    this.leaderDuties = new LeaderDuties(deps, { sessionTickMs: 100, containerIdleMs: 1_000 });
   }
 
   runIteration(): void {
-    this.rounds.startNext(this.nowMs);
-    if (this.hasQuorum) this.rounds.onResponse(this.#round, asIndex(0), asIndex(0));
-    this.leading.flushProposals();
+    this.readIndexRounds.startNext(this.nowMs);
+    if (this.hasQuorum) this.readIndexRounds.onResponse(this.#round, asIndex(0), asIndex(0));
+    this.leaderDuties.flushProposals();
   }
 
   advance(ms: number): void {
     for (const end = this.nowMs + ms; this.nowMs < end; ) {
       this.nowMs += 100;
-      this.leading.tick();
+      this.leaderDuties.tick();
       this.runIteration();
     }
   }
@@ -69,7 +69,7 @@ class LeaderFixture {
       touched: toAttachments(touched),
       closed: toAttachments(closed),
     };
-    this.leading.report(OTHER, report as PeerMessage & { type: 'sessionReport' });
+    this.leaderDuties.report(OTHER, report as PeerMessage & { type: 'sessionReport' });
   }
 
   #propose({ count, offsets, bytes }: EntryBatch): boolean {
@@ -86,7 +86,7 @@ describe('session expiry', () => {
   it('the leader proposes a session expiry once, with the epoch and revision that the session had at the decision', () => {
     const fixture = new LeaderFixture();
     const session = openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.advance(1_900);
     expect(fixture.proposed).toEqual([]);
     fixture.advance(5_000);
@@ -103,7 +103,7 @@ describe('session expiry', () => {
   it('the leader never proposes a session expiry without a quorum', () => {
     const fixture = new LeaderFixture();
     openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.hasQuorum = false;
     fixture.advance(60_000);
     expect(fixture.proposed).toEqual([]);
@@ -112,7 +112,7 @@ describe('session expiry', () => {
   it('the leader retries a session expiry that the log did not accept', () => {
     const fixture = new LeaderFixture();
     openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.acceptsProposals = false;
     fixture.advance(4_000);
     expect(fixture.proposed).toEqual([]);
@@ -125,11 +125,11 @@ describe('session expiry', () => {
   it('a pending session expiry is dropped when the leadership ends', () => {
     const fixture = new LeaderFixture();
     openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.acceptsProposals = false;
     fixture.advance(4_000);
-    fixture.leading.close();
-    fixture.leading.open();
+    fixture.leaderDuties.close();
+    fixture.leaderDuties.open();
     fixture.acceptsProposals = true;
     fixture.advance(1_900);
     expect(fixture.proposed).toEqual([]);
@@ -138,9 +138,9 @@ describe('session expiry', () => {
   it('a session whose proposed expiry was applied without effect gets a full timeout again', () => {
     const fixture = new LeaderFixture();
     const session = openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.advance(2_000);
-    fixture.leading.sessionStarted(session);
+    fixture.leaderDuties.sessionStarted(session);
     fixture.advance(1_900);
     expect(fixture.proposed).toHaveLength(1);
     fixture.advance(200);
@@ -154,11 +154,11 @@ describe('reaping a TTL node', () => {
     fixture.driver.apply(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }));
     fixture.advance(10_000);
     expect(fixture.proposed).toEqual([]);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.advance(2_900);
-    fixture.leading.close();
+    fixture.leaderDuties.close();
     fixture.advance(10_000);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.advance(2_900);
     expect(fixture.proposed).toEqual([]);
     fixture.advance(2_000);
@@ -170,7 +170,7 @@ describe('session reports', () => {
   it("the leader responds to a follower's batch of session heartbeats after confirming quorum, and lists the sessions that already expired", () => {
     const fixture = new LeaderFixture();
     const [expiredSession, liveSession] = [openSession(fixture), openSession(fixture)];
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.advance(1_900);
     fixture.report(1, [liveSession]);
     expect(fixture.sent).toEqual([]);
@@ -191,11 +191,11 @@ describe('session reports', () => {
   it('the leader does not respond to a batch of session heartbeats if it loses leadership while confirming quorum', () => {
     const fixture = new LeaderFixture();
     openSession(fixture);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     fixture.report(1, []);
-    fixture.leading.tick();
-    fixture.leading.close();
-    fixture.leading.open();
+    fixture.leaderDuties.tick();
+    fixture.leaderDuties.close();
+    fixture.leaderDuties.open();
     fixture.runIteration();
     fixture.advance(100);
     expect(fixture.sent).toEqual([]);
@@ -203,21 +203,21 @@ describe('session reports', () => {
 
   it('all session heartbeat batches that the leader receives in one tick share one quorum confirmation', () => {
     const fixture = new LeaderFixture();
-    fixture.leading.open();
-    const roundsBefore = fixture.rounds.startedCount;
+    fixture.leaderDuties.open();
+    const roundsBefore = fixture.readIndexRounds.startedCount;
     for (const number of [1, 2, 3]) {
       fixture.report(number, []);
       fixture.runIteration();
     }
     fixture.advance(100);
     expect(fixture.sent).toHaveLength(3);
-    expect(fixture.rounds.startedCount).toBe(roundsBefore + 1);
+    expect(fixture.readIndexRounds.startedCount).toBe(roundsBefore + 1);
   });
 
   it('the leader proposes detaching a session only once, however often its closed connection is reported', () => {
     const fixture = new LeaderFixture();
     const session = openSession(fixture, 500);
-    fixture.leading.open();
+    fixture.leaderDuties.open();
     for (let number = 1; number <= 5; number++) fixture.report(number, [], [session]);
     fixture.runIteration();
     expect(fixture.proposed).toEqual([{ kind: 'detachSession', session, epoch: 1, term: 1 }]);

@@ -23,11 +23,11 @@ const TIMERS: Record<string, TimerStart> = {
   },
   'TTL node': (trio, client) => {
     client.write(create('/t', { nodeKind: 'ttl', ttlMs: 2_000 }));
-    return () => trio.leader.parts.leading.reaps > 0;
+    return () => trio.leader.parts.leaderDuties.reaps > 0;
   },
   'TTL check': (trio, client) => {
     client.write(registerManaged('a'));
-    return () => trio.leader.parts.leading.checkExpiries.timeout > 0;
+    return () => trio.leader.parts.leaderDuties.checkExpiries.timeout > 0;
   },
 };
 

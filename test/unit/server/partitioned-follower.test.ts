@@ -1,6 +1,6 @@
 /**
- * Tests a follower that is partitioned from its leader but still reachable by clients (contract 8,
- * P1): which responses it may send, which it must not, and when.
+ * Tests a follower that is partitioned from its leader but still reachable by clients (guarantees,
+ * section 8, P1): which responses it may send, which it must not, and when.
  */
 import { describe, expect, it } from 'vitest';
 import { create } from '../../support/state/driver.js';
@@ -160,7 +160,7 @@ function getFirstSession(trio: ThreeMemberCluster) {
   return { session: session!.id };
 }
 
-describe('a session that moves to a lagging member (contract W10)', () => {
+describe('a session that moves to a lagging member (guarantee W10)', () => {
   it('a client that moves to a lagging member receives watch events before any response at or after their revision', () => {
     const { trio, follower } = setUp();
     const { session } = getFirstSession(trio);

@@ -1,5 +1,5 @@
 /**
- * Tests a watch that is pipelined with other requests on the same connection (contract C5, W10).
+ * Tests a watch that is pipelined with other requests on the same connection (guarantee C5, W10).
  */
 import { expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';

@@ -14,7 +14,7 @@ import { createStandaloneConnection, rev } from './support.js';
 
 class Fixture {
   readonly startedRoundIds: number[] = [];
-  readonly rounds = new ReadIndexRounds((id) => void this.startedRoundIds.push(id), 150);
+  readonly readIndexRounds = new ReadIndexRounds((id) => void this.startedRoundIds.push(id), 150);
   readonly reads: ReadScheduler;
   readonly link: ReturnType<typeof createStandaloneConnection>;
 
@@ -23,13 +23,13 @@ class Fixture {
     const tree = new Tree();
     const watches = new WatchHub(tree);
     const eventLoop = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
-    const { rounds } = this;
+    const { readIndexRounds } = this;
     const state = { tree };
     const counts = new InstanceCounts(state);
     const routing = new RoutingIndex(state);
     this.reads = new ReadScheduler({
       state,
-      rounds,
+      readIndexRounds,
       routing,
       watches,
       counts,
@@ -41,7 +41,7 @@ class Fixture {
 
   turn(nowMs: number): void {
     this.reads.requestReadIndex();
-    this.rounds.startNext(nowMs);
+    this.readIndexRounds.startNext(nowMs);
     this.reads.run([this.link.connection]);
     this.link.connection.flush(nowMs);
   }
@@ -61,10 +61,10 @@ test('linearizable reads that arrive before a read index round starts share that
     fixture.read(id, 1_000);
     fixture.turn(id);
   }
-  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
+  fixture.readIndexRounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
   fixture.turn(10);
   expect(fixture.link.client.takeDeliveries()).toEqual(['1 there']);
-  fixture.rounds.onResponse(fixture.startedRoundIds[1]!, asIndex(0), asIndex(0));
+  fixture.readIndexRounds.onResponse(fixture.startedRoundIds[1]!, asIndex(0), asIndex(0));
   fixture.turn(20);
   expect(fixture.link.client.takeDeliveries()).toEqual(['2 there', '3 there']);
 });
@@ -74,7 +74,7 @@ test('timed-out reads are dropped, however long the quorum is unavailable', () =
   for (let id = 1; id <= 500; id++) {
     fixture.read(id, id * 10 + 100);
     fixture.turn(id * 10);
-    fixture.rounds.retry(id * 10);
+    fixture.readIndexRounds.retry(id * 10);
     fixture.reads.sweep(id * 10);
     expect(fixture.reads.awaitingLeaderCount).toBeLessThanOrEqual(11);
   }
@@ -109,7 +109,7 @@ test('applying a write that already timed out does not release a later read with
   fixture.reads.runBefore(writeSlot);
   fixture.turn(13);
   expect(client.takeDeliveries()).toEqual([]);
-  fixture.rounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
+  fixture.readIndexRounds.onResponse(fixture.startedRoundIds[0]!, asIndex(0), asIndex(0));
   fixture.turn(14);
   expect(client.takeDeliveries()).toEqual(['2 there']);
 });

@@ -134,14 +134,14 @@ describe('the order of responses and events', () => {
     fixture.applyAndPublish(create('/a'));
     const { connection, client } = createStandaloneConnection();
     const startedRounds: number[] = [];
-    const rounds = new ReadIndexRounds((id) => void startedRounds.push(id), 150);
+    const readIndexRounds = new ReadIndexRounds((id) => void startedRounds.push(id), 150);
     const { driver: state, hub: watches } = fixture;
     const schedulingDeps = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
     const counts = new InstanceCounts(state);
     const routing = new RoutingIndex(state);
     const reads = new ReadScheduler({
       state,
-      rounds,
+      readIndexRounds,
       watches,
       counts,
       routing,
@@ -154,8 +154,8 @@ describe('the order of responses and events', () => {
     reads.addWatch(connection.open(1, 1_000, watch), watch);
     const change = connection.open(2, 1_000);
     reads.requestReadIndex();
-    rounds.startNext(0);
-    rounds.onResponse(startedRounds[0]!, asIndex(4), asIndex(4));
+    readIndexRounds.startNext(0);
+    readIndexRounds.onResponse(startedRounds[0]!, asIndex(4), asIndex(4));
     // Apply the three missing entries in one event-loop iteration. The last one is the write that
     // this connection's client is waiting for.
     fixture.applyAndPublish(create('/a/1'), create('/a/2'), create('/b'));

@@ -1,6 +1,6 @@
 /**
- * Tests the leader's session expiry timers (contract 5 and 6): a session never expires early, a
- * silent session always expires, and a mass disconnect does not end sessions by mistake.
+ * Tests the leader's session expiry timers (guarantees, section 5 and 6): a session never expires
+ * early, a silent session always expires, and a mass disconnect does not end sessions by mistake.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

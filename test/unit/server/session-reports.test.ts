@@ -1,6 +1,6 @@
 /**
  * Tests session reports, the batches of client heartbeats and disconnects that a member sends to
- * the leader, and when a heartbeat may be acknowledged to the client (contract S2).
+ * the leader, and when a heartbeat may be acknowledged to the client (guarantee S2).
  */
 import { describe, expect, it, vi } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';

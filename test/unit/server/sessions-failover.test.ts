@@ -1,4 +1,4 @@
-/** Tests sessions across leader changes (contract S2, S3, S5, S8, S10, S11). */
+/** Tests sessions across leader changes (guarantee S2, S3, S5, S8, S10, S11). */
 import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/model/id-types.js';
 import { create } from '../../support/state/driver.js';

@@ -16,7 +16,7 @@ function setUp() {
   const raft = { leader: undefined as MemberId | undefined, term: trio.leader.raft.term };
   const parts = {
     overload: { isOverloaded: false },
-    leading: { isPostponingExpiry: false, sessionExpiries: 0 },
+    leaderDuties: { isPostponingExpiry: false, sessionExpiries: 0 },
     clients: { handshakes: { shedCount: 0 } },
   };
   let nowMs = 0;
@@ -25,9 +25,9 @@ function setUp() {
       logger.tick({ raft, parts, peers: trio.leader.peers }, nowMs);
   };
   const overload = (activeMs: number, inactiveMs: number) => {
-    parts.overload.isOverloaded = parts.leading.isPostponingExpiry = true;
+    parts.overload.isOverloaded = parts.leaderDuties.isPostponingExpiry = true;
     advance(activeMs);
-    parts.overload.isOverloaded = parts.leading.isPostponingExpiry = false;
+    parts.overload.isOverloaded = parts.leaderDuties.isPostponingExpiry = false;
     advance(inactiveMs);
   };
   return { logger, trio, raft, parts, warnings, infos, advance, overload };
@@ -70,7 +70,7 @@ it('logs a mass expiry in one line, and ignores a low rate of expiries', () => {
     [400, 5],
   ] as const) {
     for (let i = 0; i < seconds; i++) {
-      parts.leading.sessionExpiries += perSecond;
+      parts.leaderDuties.sessionExpiries += perSecond;
       advance(1_000);
     }
     advance(20_000);
@@ -82,11 +82,11 @@ it.each([60, 110])(
   'logs a whole mass expiry that begins with %i sessions, nine seconds after an unrelated one',
   (first) => {
     const { parts, warnings, advance } = setUp();
-    parts.leading.sessionExpiries++;
+    parts.leaderDuties.sessionExpiries++;
     advance(9_000);
-    parts.leading.sessionExpiries += first;
+    parts.leaderDuties.sessionExpiries += first;
     advance(2_000);
-    parts.leading.sessionExpiries += 130 - first;
+    parts.leaderDuties.sessionExpiries += 130 - first;
     advance(30_000);
     // The unrelated expiry counts if it is still in the window when the threshold is reached.
     expect(warnings).toMatchObject([{ event: 'expiry.mass', sessions: first < 100 ? 130 : 131 }]);
@@ -98,7 +98,7 @@ it('only the leader counts an expired session', () => {
   trio.connect(trio.followers[0]!).open(1);
   trio.advance(6_000);
   const cores = [trio.leader, ...trio.followers];
-  expect(cores.map(({ parts }) => parts.leading.sessionExpiries)).toEqual([1, 0, 0]);
+  expect(cores.map(({ parts }) => parts.leaderDuties.sessionExpiries)).toEqual([1, 0, 0]);
 });
 
 it('logs leader changes at level info, and summarizes those beyond the rate limit', () => {

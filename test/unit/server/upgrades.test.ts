@@ -14,7 +14,7 @@ test('two concurrent upgrade requests get their responses in order, as their log
     clock: { nowMs: () => 0, wallMs: () => 0 },
     raft: { term: 2, configuration: { voters: [{ id: self, name: 'r1' }], learners: [] } },
     peers: {},
-    leading: { isOpen: true, propose: () => {} },
+    leaderDuties: { isOpen: true, propose: () => {} },
   } as unknown as ClusterUpgradesDeps;
   const upgrades = new ClusterUpgrades(self, deps, {
     maxSupportedVersion: MAX_SUPPORTED_VERSION,

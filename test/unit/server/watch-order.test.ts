@@ -1,5 +1,5 @@
 /**
- * Tests the watch guarantees that apply to a whole connection (contract W3–W5, W7, W9, W10):
+ * Tests the watch guarantees that apply to a whole connection (guarantee W3–W5, W7, W9, W10):
  * revisions arrive in one order, no event is lost silently, and nothing is buffered for a client
  * that does not read.
  */

@@ -22,7 +22,7 @@ async function startCluster(seed: number) {
 }
 
 async function expectWrites(cluster: DamagedCluster, syncMs: number): Promise<void> {
-  const isOpen = () => cluster.leader?.member?.core.parts.leading.isOpen === true;
+  const isOpen = () => cluster.leader?.member?.core.parts.leaderDuties.isOpen === true;
   await cluster.until('a leader accepts writes', isOpen, 3_000 + 8 * syncMs);
   for (let i = 0; i < 3; i++)
     expect(await cluster.change(cluster.leader!, 2_000 + 4 * syncMs)).toMatchObject({

@@ -1,6 +1,6 @@
 /**
  * Tests the event history: it is complete above the compact revision, bounded in size, and never
- * omits events silently (contract 7).
+ * omits events silently (guarantees, section 7).
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests the lifecycle of a session (contract 5, 6), and the deletion of its ephemeral nodes when it
- * ends.
+ * Tests the lifecycle of a session (guarantees, section 5, 6), and the deletion of its ephemeral
+ * nodes when it ends.
  */
 import { describe, expect, it } from 'vitest';
 import type { ExpireSession } from '../../../src/model/command.js';

@@ -1,6 +1,6 @@
 /**
  * Tests transactions: they are atomic, take effect at one revision, and evaluate their guards first
- * (contract 10).
+ * (guarantees, section 10).
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -122,7 +122,7 @@ function omitValue({ path, stat, data }: TreeNode): TreeNode {
 
 /**
  * Pages come from different revisions, so the reader also watches its scopes. A connection receives
- * events before newer responses (contract W10), which brings all pages to the last one's revision.
+ * events before newer responses (guarantee W10), which brings all pages to the last one's revision.
  */
 class SnapshotReader {
   readonly #context: KvContext;

@@ -8,7 +8,7 @@ import { NO_SESSION } from '../../../model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import { parseAgentLabel } from '../../../model/session.js';
 import { CALLER_SERVICES_MAX, type Caller } from '../../../model/subscribers.js';
-import type { CallerRow, ServiceView } from '../../../model/ui-views.js';
+import type { CallerRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { listOwnedInstances, listSessions } from './instance-owners.js';
@@ -16,7 +16,7 @@ import { listOwnedInstances, listSessions } from './instance-owners.js';
 const ADDRESS_PREFIX = 'ip:';
 
 type CallerFields = Pick<
-  ServiceView,
+  ServicePageView,
   'callers' | 'hasMoreCallers' | 'dependencies' | 'unreachableMembers' | 'accessNotice'
 >;
 
@@ -88,7 +88,7 @@ async function findDependencies(
   source: ViewDataSource,
   service: string,
   getServices: ServiceLookup,
-): Promise<NonNullable<ServiceView['dependencies']>> {
+): Promise<NonNullable<ServicePageView['dependencies']>> {
   const page = await queryCallers(source, { service: '', limit: PAGE_NODES_MAX });
   const clients = (page?.callers ?? []).filter((caller) => getServices(caller).includes(service));
   const services = [...new Set(clients.flatMap((caller) => caller.services))].sort();

@@ -21,7 +21,7 @@ import { NO_INDEX } from '../../../model/id-types.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
 import { toPlainMessage } from '../../../rpc/protobuf-schema.js';
 import { services } from '../../../rpc/service-definitions.js';
-import type { Service } from '../../../server/member-api.js';
+import type { MemberApi } from '../../../server/member-api.js';
 import type { Query, QueryResult } from '../../../server/read-query-types.js';
 import { UI_CACHED_RESPONSES_MAX } from '../limits.js';
 import type { RouteDeps } from '../routes/route-builders.js';
@@ -45,7 +45,7 @@ export const CACHE_MAX_AGE_MS = 5_000;
 type Known<Type> = QueryResult & { readonly type: Type };
 
 export class ViewDataSource {
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly viewer: Viewer;
   /** When the view is built, in Unix milliseconds. */
   readonly time: number;

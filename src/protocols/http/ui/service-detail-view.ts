@@ -11,7 +11,7 @@ import {
 } from '../../../format/instance-health.js';
 import { RollcallError } from '../../../model/errors.js';
 import type { Instance } from '../../../model/instance.js';
-import type { InstanceRow, ServiceView } from '../../../model/ui-views.js';
+import type { InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import { buildCallers } from './callers-view.js';
@@ -27,7 +27,7 @@ const RECENT_WINDOW_MS = 15 * 60_000;
 export async function buildServiceView(
   source: ViewDataSource,
   query: Query,
-): Promise<Omit<ServiceView, 'frame'>> {
+): Promise<Omit<ServicePageView, 'frame'>> {
   const { name = '' } = query;
   const validationError = validateServiceName(name);
   if (validationError !== undefined) throw validationError;

@@ -1,6 +1,6 @@
 /** The Callers tab of a service: the clients that watch it, and the services that it calls. */
 import type { CallerProtocol } from '../../../model/subscribers.js';
-import type { CallerRow, ServiceView } from '../../../model/ui-views.js';
+import type { CallerRow, ServicePageView } from '../../../model/ui-views.js';
 import { Icon } from '../../components/status-icons.js';
 import { buildHref } from '../../router.js';
 import './callers-tab.css';
@@ -13,7 +13,7 @@ const PROTOCOL_NAMES: Readonly<Record<CallerProtocol, string>> = {
   zookeeper: 'ZooKeeper',
 };
 
-export function CallersTab({ view }: { readonly view: ServiceView }) {
+export function CallersTab({ view }: { readonly view: ServicePageView }) {
   const { unreachableMembers, service, callers, accessNotice } = view;
   if (accessNotice !== '') return null;
   return (
@@ -54,7 +54,7 @@ export function CallersTab({ view }: { readonly view: ServiceView }) {
   );
 }
 
-function Dependencies({ view }: { readonly view: ServiceView }) {
+function Dependencies({ view }: { readonly view: ServicePageView }) {
   const { dependencies, callers, service } = view;
   if (dependencies === undefined) return null;
   const callingServices = [...new Set(callers.flatMap(({ services }) => services))].sort();

@@ -6,8 +6,8 @@ import { describeLatency } from '../../../format/units.js';
 import type {
   DepartedInstanceRow,
   InstanceRow,
+  ServicePageView,
   ServiceRow,
-  ServiceView,
 } from '../../../model/ui-views.js';
 import { confirmDeregister, confirmDrain, undrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
@@ -26,7 +26,7 @@ import './instance-table.css';
 /** The IDs of the instances selected to be drained together. */
 export const selectedIds = signal<ReadonlySet<string>>(new Set());
 
-export function InstanceTable({ view, isPrevious }: Listing<ServiceView>) {
+export function InstanceTable({ view, isPrevious }: Listing<ServicePageView>) {
   const tableRef = useRef<HTMLTableElement>(null);
   const { find, state, group = '' } = currentRoute.value.query;
   const subject = `${view.service.name} ${find} ${state}`;
@@ -117,7 +117,7 @@ function formatGroupSummary(rows: Rows): string {
  * A button that drains all instances of a group, such as a host or zone that is due for
  * maintenance.
  */
-function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows: Rows }) {
+function DrainGroup({ view, rows }: { readonly view: ServicePageView; readonly rows: Rows }) {
   const drainable = rows.filter(({ row, isRemoved }) => !isRemoved && row.override === undefined);
   if (drainable.length < 2) return null;
   const instances = drainable.map(({ row }) => row);
@@ -130,7 +130,7 @@ function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows:
 
 /** The props shared by all rows of the table. */
 interface RowContext {
-  readonly view: ServiceView;
+  readonly view: ServicePageView;
   readonly hasCalls: boolean;
 }
 
@@ -290,7 +290,7 @@ function CallCells({ calls }: { readonly calls: InstanceRow['calls'] }) {
   );
 }
 
-function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: ServicePageView }) {
   const { id, override } = row;
   const { service, frame } = view;
   if (!frame.may.operate) return null;
@@ -308,7 +308,13 @@ function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: S
   );
 }
 
-function InstanceDetails({ row, view }: { readonly row: InstanceRow; readonly view: ServiceView }) {
+function InstanceDetails({
+  row,
+  view,
+}: {
+  readonly row: InstanceRow;
+  readonly view: ServicePageView;
+}) {
   const { id, address, port, url, zone, version, weight, tags, joined, session } = row;
   const { service, frame } = view;
   const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');

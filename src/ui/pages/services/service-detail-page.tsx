@@ -1,5 +1,5 @@
 /** The page of one service: its instances, recent departures, callers and settings. */
-import type { DepartedInstanceRow, InstanceRow, ServiceView } from '../../../model/ui-views.js';
+import type { DepartedInstanceRow, InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
@@ -102,7 +102,7 @@ const COPY_FORMATS: readonly (readonly [string, (row: InstanceRow) => string])[]
   ['URLs', ({ url }) => url],
 ];
 
-function InstancesTab({ view, isPrevious }: Listing<ServiceView>) {
+function InstancesTab({ view, isPrevious }: Listing<ServicePageView>) {
   const { instances, matching, service, frame } = view;
   return (
     <>
@@ -134,7 +134,7 @@ function InstancesTab({ view, isPrevious }: Listing<ServiceView>) {
   );
 }
 
-function SelectionBar({ view }: { readonly view: ServiceView }) {
+function SelectionBar({ view }: { readonly view: ServicePageView }) {
   const selected = view.instances.filter(({ id }) => selectedIds.value.has(id));
   if (selected.length === 0) return null;
   return (
@@ -156,7 +156,7 @@ function SelectionBar({ view }: { readonly view: ServiceView }) {
   );
 }
 
-function DeparturesTab({ view }: { readonly view: ServiceView }) {
+function DeparturesTab({ view }: { readonly view: ServicePageView }) {
   const { departures, service } = view;
   const { name, instances, expected } = service;
   if (departures.length === 0) {

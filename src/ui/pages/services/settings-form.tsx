@@ -7,7 +7,7 @@ import { type Signal, useSignal } from '@preact/signals';
 import { listEditableFields, validateSettingsField } from '../../../codec/balancing-fields.js';
 import { validateSettings } from '../../../codec/service-settings.js';
 import { SERVICE_POLICIES, type ServiceSettings } from '../../../model/settings.js';
-import type { ServiceView } from '../../../model/ui-views.js';
+import type { ServicePageView } from '../../../model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';
@@ -79,7 +79,7 @@ function applyChanges(settings: ServiceSettings, changes: Texts): ServiceSetting
   };
 }
 
-export function SettingsForm({ view }: { readonly view: ServiceView }) {
+export function SettingsForm({ view }: { readonly view: ServicePageView }) {
   const edits = useSignal<Texts>({});
   const current = toTexts(view.settings);
   const changes = Object.fromEntries(
@@ -196,7 +196,7 @@ function toFlags([name, text]: readonly [string, string]): string[] {
   return text === '' ? ['--unset', name] : ['--field', `${name}=${text}`];
 }
 
-function confirmChanges(view: ServiceView, changes: Texts, onSaved: () => void): void {
+function confirmChanges(view: ServicePageView, changes: Texts, onSaved: () => void): void {
   const { name } = view.service;
   const current = toTexts(view.settings);
   const entries = Object.entries(changes);

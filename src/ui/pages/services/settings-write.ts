@@ -1,6 +1,6 @@
 /** Writes a service's settings, which also hold its traffic split and its rollout. */
 import type { ServiceSettings } from '../../../model/settings.js';
-import type { ServiceView } from '../../../model/ui-views.js';
+import type { ServicePageView } from '../../../model/ui-views.js';
 import { ApiError, apiPath, sendJson } from '../../data/api-client.js';
 
 /**
@@ -8,7 +8,7 @@ import { ApiError, apiPath, sendJson } from '../../data/api-client.js';
  * which it was opened, so it cannot act on a rollout that has advanced or ended since.
  */
 export async function writeSettings(
-  view: ServiceView,
+  view: ServicePageView,
   settings: ServiceSettings,
   reason: string,
 ): Promise<void> {

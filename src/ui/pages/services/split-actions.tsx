@@ -7,7 +7,7 @@ import {
 } from '../../../catalog/rollout.js';
 import { formatVersionTag, withSplit } from '../../../catalog/traffic-split.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
-import type { ServiceView } from '../../../model/ui-views.js';
+import type { ServicePageView } from '../../../model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';
@@ -24,12 +24,12 @@ export function Warning({ text }: { readonly text: string | undefined }) {
   );
 }
 
-export function formatResumeCommand({ service }: ServiceView, { stored }: RolloutView): string {
+export function formatResumeCommand({ service }: ServicePageView, { stored }: RolloutView): string {
   const verify = stored.requiresVerify ? 'COMMAND' : '';
   return formatCommand(['rollout', 'resume', service.name], { verify });
 }
 
-export function confirmPause(view: ServiceView, { stored, isUndriven }: RolloutView): void {
+export function confirmPause(view: ServicePageView, { stored, isUndriven }: RolloutView): void {
   const { name } = view.service;
   showConfirmDialog({
     title: `Pause the rollout of ${name} in ${view.frame.cluster}?`,
@@ -49,7 +49,7 @@ export function confirmPause(view: ServiceView, { stored, isUndriven }: RolloutV
   });
 }
 
-export function confirmResume(view: ServiceView, rollout: RolloutView): void {
+export function confirmResume(view: ServicePageView, rollout: RolloutView): void {
   const { name } = view.service;
   const { stored, isUndriven } = rollout;
   showConfirmDialog({
@@ -80,7 +80,11 @@ function describeRisk({ suspectRisk, up }: SplitSideView, label: string): string
   return `No instance of the ${label} version is UP: it receives no traffic until one is`;
 }
 
-export function confirmRollBack(view: ServiceView, { old }: SplitView, rollout: RolloutView): void {
+export function confirmRollBack(
+  view: ServicePageView,
+  { old }: SplitView,
+  rollout: RolloutView,
+): void {
   const { name } = view.service;
   const version = formatVersionTag(rollout.stored.split);
   showConfirmDialog({
@@ -109,7 +113,7 @@ export function confirmRollBack(view: ServiceView, { old }: SplitView, rollout: 
   });
 }
 
-export function confirmWeight(view: ServiceView, splitView: SplitView, weight: number): void {
+export function confirmWeight(view: ServicePageView, splitView: SplitView, weight: number): void {
   const { name } = view.service;
   const { split, rollout } = splitView;
   const version = formatVersionTag(split);

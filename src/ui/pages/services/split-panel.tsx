@@ -7,7 +7,7 @@ import { formatVersionTag } from '../../../catalog/traffic-split.js';
 import { describeLatency } from '../../../format/units.js';
 import type { CallSummary, Rollout, RolloutState } from '../../../model/rollout.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
-import type { ServiceView } from '../../../model/ui-views.js';
+import type { ServicePageView } from '../../../model/ui-views.js';
 import { Command } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { ERROR_RATE_THRESHOLD } from '../../components/health-display.js';
@@ -25,7 +25,7 @@ import {
 } from './split-actions.js';
 
 interface PanelProps {
-  readonly view: ServiceView;
+  readonly view: ServicePageView;
   readonly splitView: SplitView;
 }
 
@@ -173,7 +173,7 @@ function SideHeading({ label, side }: { readonly label: string; readonly side: S
   );
 }
 
-function Blockers({ view, rollout }: { view: ServiceView; rollout: RolloutView }) {
+function Blockers({ view, rollout }: { view: ServicePageView; rollout: RolloutView }) {
   return (
     <>
       {rollout.blockers.length > 0 && (

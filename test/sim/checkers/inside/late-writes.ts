@@ -50,12 +50,16 @@ export class LateWriteChecker implements StepCheck {
   }
 
   #recordDeadlines(sim: SimMember, { core }: Member): void {
-    const { changes } = core.parts;
-    const add = changes.add.bind(changes);
-    changes.add = (sender, body, slot) => {
+    const { originQueue } = core.parts;
+    const add = originQueue.add.bind(originQueue);
+    originQueue.add = (sender, body, slot) => {
       add(sender, body, slot);
       if (sender.kind === 'closeSession') return;
-      const key = toKey({ member: changes.member, boot: changes.boot, number: changes.last });
+      const key = toKey({
+        member: originQueue.member,
+        boot: originQueue.boot,
+        number: originQueue.last,
+      });
       this.#deadlines.set(key, { sim, atMs: Math.min(slot.deadlineMs, slot.proposeByMs) });
     };
   }

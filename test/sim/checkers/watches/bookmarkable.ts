@@ -1,6 +1,6 @@
 /**
  * Checks that a bookmark is sent only after all events up to its revision have been delivered
- * (contract W5).
+ * (guarantee W5).
  */
 import { createWatchChecker } from './steps.js';
 

@@ -1,7 +1,7 @@
 /**
- * Checks that a watch ends only for a valid reason (contract W7): its client closed it, its session
- * ended, it lost permission, or it could not be established. A slow consumer or a compacted history
- * must cause a resync snapshot instead.
+ * Checks that a watch ends only for a valid reason (guarantee W7): its client closed it, its
+ * session ended, it lost permission, or it could not be established. A slow consumer or a compacted
+ * history must cause a resync snapshot instead.
  */
 import type { Checker, WatchRecord } from '../history.js';
 import { describeWatch } from './steps.js';

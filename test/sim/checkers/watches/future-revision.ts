@@ -1,7 +1,7 @@
 /**
  * Checks that a watch that starts after a revision, past or future, receives nothing older,
  * including bookmarks. The exception is a revision that the cluster had not reached at the time of
- * the request: the watch may then restart with a resync snapshot (contract W8).
+ * the request: the watch may then restart with a resync snapshot (guarantee W8).
  */
 import type { History, WatchRecord } from '../history.js';
 import { createWatchChecker, getItemRevision } from './steps.js';

@@ -1,5 +1,5 @@
 /**
- * Checks that a session observes a single revision order (contract W10). A response at a revision
+ * Checks that a session observes a single revision order (guarantee W10). A response at a revision
  * must not be delivered before the events up to that revision on the session's open watches, and no
  * watch may run ahead of another.
  */

@@ -1,7 +1,7 @@
 /**
  * Checks that a watch's revisions never decrease, that the events of one revision are in order, and
- * that no snapshot is older than what was already delivered (contract W1). Without a session, a new
- * connection may be behind the previous one.
+ * that no snapshot is older than what was already delivered (guarantee W1). Without a session, a
+ * new connection may be behind the previous one.
  */
 import { createWatchChecker, getItemRevision, type WatchStep } from './steps.js';
 

@@ -1,6 +1,6 @@
 /**
  * Checks that a watch resumes on a new connection exactly where it stopped on the previous one
- * (contract W6).
+ * (guarantee W6).
  */
 import type { WatchItem } from '../history.js';
 import { createWatchChecker, getItemRevision, type WatchStep } from './steps.js';

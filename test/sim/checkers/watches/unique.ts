@@ -1,4 +1,4 @@
-/** Checks that no event is delivered twice, even across reconnects (contract W1). */
+/** Checks that no event is delivered twice, even across reconnects (guarantee W1). */
 import { createWatchChecker } from './steps.js';
 
 export const unique = createWatchChecker('unique', 'I16 unique', ({ item, position }) => {

@@ -7,7 +7,7 @@
 import type { Logger } from '../../../../src/lib/environment.js';
 import { LISTEN_BACKLOG } from '../../../../src/model/limits.js';
 import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
-import type { Service } from '../../../../src/server/member-api.js';
+import type { MemberApi } from '../../../../src/server/member-api.js';
 import { createProcessTime } from '../../clock.js';
 import { CLIENT_SCALE, COSTS } from '../../cpu.js';
 import type { SimProcess } from '../../process.js';
@@ -17,7 +17,7 @@ import type { Link, LinkEnd } from './link.js';
 export interface ListenerOptions {
   readonly world: World;
   readonly random: SeededRandom;
-  readonly service: Service;
+  readonly service: MemberApi;
   readonly process: SimProcess;
 }
 

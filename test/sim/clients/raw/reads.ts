@@ -64,7 +64,7 @@ export class Reads {
 
   /**
    * Returns a session read for a separate connection to a member that may lag far behind. The
-   * member must not respond until it has caught up (contract C4).
+   * member must not respond until it has caught up (guarantee C4).
    */
   drawSideRead(): readonly [UnsentRequest, ReplyCallback] {
     const { name, count, reportViolation, getSeenRevision } = this.#deps;

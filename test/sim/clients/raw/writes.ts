@@ -178,7 +178,7 @@ export class Writes {
     this.#deps.onApplied(write, outcome);
   }
 
-  /** Checks that the response to a resent write equals the first response (contract C6). */
+  /** Checks that the response to a resent write equals the first response (guarantee C6). */
   #checkDuplicateResponse(write: TrackedWrite, outcome: Outcome, revision: number): void {
     const { seq } = write;
     if (revision !== write.revision || outcome.type !== write.outcome!.type)

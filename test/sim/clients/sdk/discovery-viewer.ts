@@ -1,6 +1,6 @@
 /**
- * Workload of a caller with a discovery view of a service. It checks these guarantees (contract 7
- * and 8, and the discovery contract):
+ * Workload of a caller with a discovery view of a service. It checks these guarantees (guarantees,
+ * section 7 and 8, and the discovery contract):
  *
  * - Every list that it receives equals the true instance list at that revision.
  * - A non-empty list is followed by an empty one only if the service really was empty.

@@ -2,7 +2,7 @@
  * Checks mutual exclusion of locks and elections from the outside. For each path, it records every
  * grant with its fencing token, and models a resource that rejects tokens older than the newest
  * that it has seen. No client may be granted a path while another still believes that it holds it,
- * unless that other process was paused (contract S13, I19).
+ * unless that other process was paused (guarantee S13, I19).
  */
 import type { GrantRecorder } from '../../checkers/recorder.js';
 import type { ReportViolation } from '../../interfaces.js';

@@ -27,12 +27,15 @@ const mirroredInstance = (tag: string, id: string, port: number) =>
 /** Returns the plan as text, for a source registry that lists `ids` on ports 1, 2 and so on. */
 function describePlan(
   ids: readonly string[],
-  { roll = [], own = [] }: { roll?: readonly Instance[]; own?: readonly InstanceSpec[] },
+  {
+    catalogNodes = [],
+    own = [],
+  }: { catalogNodes?: readonly Instance[]; own?: readonly InstanceSpec[] },
 ): string {
   const sourceSpecs = ids.map((id, i) => spec({ id, port: i + 1 }));
   const plan = planReconciliation(copyInstances('m', ...sourceSpecs).specs, {
     tag: 'm',
-    catalog: byPath(...roll),
+    catalog: byPath(...catalogNodes),
     ownCopies: byPath(...own),
   });
   const claims = [...plan.claims.values()].map(({ takeover, spec: { id } }) =>
@@ -46,19 +49,19 @@ function describePlan(
 }
 
 test.each<
-  [string, string[], { roll?: readonly Instance[]; own?: readonly InstanceSpec[] }, string]
+  [string, string[], { catalogNodes?: readonly Instance[]; own?: readonly InstanceSpec[] }, string]
 >([
   ['registers copies when the catalog is empty', ['a', 'b'], {}, 'claim m-a, claim m-b'],
   [
     'takes over a copy left by an earlier run',
     ['a'],
-    { roll: [mirroredInstance('m', 'a', 1)] },
+    { catalogNodes: [mirroredInstance('m', 'a', 1)] },
     'take over m-a',
   ],
   [
     'does nothing when its copy is up to date',
     ['a'],
-    { roll: [mirroredInstance('m', 'a', 1)], own: [mirroredInstance('m', 'a', 1)] },
+    { catalogNodes: [mirroredInstance('m', 'a', 1)], own: [mirroredInstance('m', 'a', 1)] },
     '',
   ],
   [
@@ -76,37 +79,37 @@ test.each<
   [
     'removes a stale copy whose source instance left while no mirror ran',
     [],
-    { roll: [mirroredInstance('m', 'a', 1)] },
+    { catalogNodes: [mirroredInstance('m', 'a', 1)] },
     'remove m-a',
   ],
   [
     'makes no copy of a server that registers directly',
     ['a'],
-    { roll: [instance({ id: 'x', port: 1 })] },
+    { catalogNodes: [instance({ id: 'x', port: 1 })] },
     '',
   ],
   [
     'deregisters its copy when the server starts to register directly',
     ['a'],
-    { roll: [instance({ id: 'x', port: 1 })], own: [mirroredInstance('m', 'a', 1)] },
+    { catalogNodes: [instance({ id: 'x', port: 1 })], own: [mirroredInstance('m', 'a', 1)] },
     'leave /services/web/m-a',
   ],
   [
     'makes no copy when a mirror with an earlier tag has one',
     ['a'],
-    { roll: [mirroredInstance('k', 'a', 1)] },
+    { catalogNodes: [mirroredInstance('k', 'a', 1)] },
     '',
   ],
   [
     'makes a copy when only a mirror with a later tag has one',
     ['a'],
-    { roll: [mirroredInstance('z', 'a', 1)] },
+    { catalogNodes: [mirroredInstance('z', 'a', 1)] },
     'claim m-a',
   ],
   [
     'reports a conflict when another instance uses the ID',
     ['a'],
-    { roll: [instance({ id: 'm-a', port: 9 })] },
+    { catalogNodes: [instance({ id: 'm-a', port: 9 })] },
     'taken /services/web/m-a',
   ],
 ])('the mirror %s', (_, ids, currentState, expectedPlan) =>

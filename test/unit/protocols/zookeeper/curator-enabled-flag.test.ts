@@ -19,7 +19,7 @@ import type { TreeNode } from '../../../../src/model/node.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import { CuratorEnabledFlag } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
 import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
-import type { Delivery, Request, Service, Sink } from '../../../../src/server/member-api.js';
+import type { Delivery, MemberApi, Request, Sink } from '../../../../src/server/member-api.js';
 import { instanceNode } from '../../../support/instance.js';
 
 const WEB = servicePath('web');
@@ -63,7 +63,7 @@ class Fixture {
     const onFault = (error: unknown) => {
       throw error;
     };
-    const service = { attach } as unknown as Service;
+    const service = { attach } as unknown as MemberApi;
     this.enabled = new CuratorEnabledFlag({ service, onFault, deps: ports as never }, (paths) => {
       this.notifiedPaths.push(...paths);
     });
