@@ -3,20 +3,20 @@
  * the same bulk changes (many instances joining or leaving at once), so duplicates are removed. Has
  * no side effects.
  */
+
+import { unreachable } from '../lib/assert.js';
 import type {
   AttributeName,
-  AuditView,
   BulkChangeEvent,
   ClusterEvent,
   CommonAttribute,
   HealthChangeEvent,
-  Instance,
   LeaderEvent,
   LogLineEvent,
-  MemberEvents,
-} from '../client/index.js';
-import { unreachable } from '../lib/assert.js';
+} from '../model/cluster-events.js';
 import { getHealthEventKey } from '../model/cluster-events.js';
+import type { Instance } from '../model/instance.js';
+import type { AuditView, MemberEvents } from '../rpc/response-views.js';
 import { describeSession } from './addresses-and-ids.js';
 import { toOneLine } from './instance-health.js';
 import { count, describeDuration } from './units.js';

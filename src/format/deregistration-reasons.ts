@@ -3,9 +3,10 @@
  * reason. The table is exhaustive: a new reason does not compile without its texts. Has no side
  * effects.
  */
-import type { DepartureView } from '../client/index.js';
+
 import { TOKEN_EXPIRED } from '../model/audit-records.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
+import type { DepartureView } from '../rpc/response-views.js';
 import { describeSession, formatAddress } from './addresses-and-ids.js';
 import { describeDuration } from './units.js';
 

@@ -3,10 +3,11 @@
  * A member that responds but does not follow counts toward no majority, so it is as good as down.
  * Has no side effects.
  */
-import type { MemberStatusView, MemberSummary } from '../client/index.js';
+
 import { EXPIRY_WARNING_MS } from '../model/access.js';
 import { describeFailureTolerance, isAbsentRole, quorumSize } from '../model/membership.js';
 import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
+import type { MemberStatusView, MemberSummary } from '../rpc/response-views.js';
 
 /**
  * The result of contacting a member from this machine. A failure may be caused by the local network

@@ -1,6 +1,7 @@
 /** Formats the health of a service, for the CLI and the UI alike. */
-import type { ServiceSummary } from '../client/index.js';
+
 import type { HealthReason } from '../model/service-health.js';
+import type { ServiceSummary } from '../rpc/response-views.js';
 import { describeStates } from './instance-counts.js';
 
 type Summary = Omit<ServiceSummary, 'service' | 'instances' | 'missing' | 'since'>;

@@ -1,5 +1,5 @@
 /** The warning about expiring tokens, shared by `status`, `doctor` and the web UI. */
-import type { MemberStatusView } from '../client/index.js';
+import type { MemberStatusView } from '../rpc/response-views.js';
 import type { MemberIssue } from './member-health.js';
 import { count, describeDuration } from './units.js';
 

@@ -2,14 +2,17 @@
  * Public types of the admin API: sessions, service settings, overrides, membership, quotas and the
  * audit log.
  */
+
 import type * as wire from '../../gen/index.js';
-import type { AuditAction, DepartureReason, ValueAction } from '../../model/audit-records.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import type { MemberAction } from '../../model/membership.js';
 import type { Override } from '../../model/node.js';
+import type { AuditView, DepartureView } from '../../rpc/response-views.js';
 import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
 import type { AuditInfo, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';
+
+export type { AuditView, DepartureView } from '../../rpc/response-views.js';
 
 /** Summary of a session in the cluster, owned by any client. */
 export interface SessionSummary extends Omit<wire.SessionInfo, 'session'> {
@@ -55,16 +58,6 @@ export interface OverrideView extends Omit<Override, 'revision'> {
   readonly service: string;
   readonly id: string;
   readonly revision: RevisionNumber;
-}
-
-/** Record of an ended registration, with the reason why the instance was deregistered. */
-export interface DepartureView extends wire.Departure {
-  readonly reason: DepartureReason;
-}
-
-/** An audit log entry: an operator action that was applied. */
-export interface AuditView extends wire.AuditEntry {
-  readonly action: AuditAction | ValueAction;
 }
 
 /** The quota of a subtree and its current usage. */

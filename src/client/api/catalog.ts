@@ -1,7 +1,6 @@
 /** Public types for service registration, instance lists and service discovery. */
 
 import type { InstanceChange } from '../../catalog/instance-changes.js';
-import type { ServiceSummary as WireServiceSummary } from '../../gen/index.js';
 import type { CallResult } from '../../model/error-classification.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { CheckKind, CheckStatus } from '../../model/health-check.js';
@@ -14,7 +13,6 @@ import type {
 } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 import type { PeriodicCheck } from '../../model/periodic-check.js';
-import type { ServiceHealth } from '../../model/service-health.js';
 import type { ServiceSettingsView } from './admin.js';
 import type { BalancerName, BalancingOptions, HealthEvent } from './balancing.js';
 import type {
@@ -24,6 +22,8 @@ import type {
   RegistrationState,
 } from './state-descriptions.js';
 import type { CallOptions, ClusterEpoch, RevisionNumber } from './tree.js';
+
+export type { ServiceSummary } from '../../rpc/response-views.js';
 
 export type { InstanceFilter, InstanceLeaveReason };
 
@@ -249,9 +249,6 @@ export interface Registration extends AsyncDisposable {
   /** Returns a plain-data snapshot of the registration, for logs and tests. */
   describe(): RegistrationDescription;
 }
-
-/** A service with its instance counts and health. */
-export type ServiceSummary = Omit<WireServiceSummary, keyof ServiceHealth> & ServiceHealth;
 
 /** Options for `Client.instances`. */
 export interface InstancesOptions extends CallOptions {

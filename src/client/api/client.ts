@@ -1,6 +1,6 @@
 /** Public types for the client, its sessions and cluster member status. */
 
-import type { MemberInfo, StatusResponse } from '../../gen/index.js';
+import type { MemberStatusView, MemberSummary } from '../../rpc/response-views.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './call-statistics.js';
 import type * as catalog from './catalog.js';
@@ -8,6 +8,8 @@ import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
 import type { ClientDescription, ClientState, SessionState } from './state-descriptions.js';
 import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
+
+export type { MemberStatusView, MemberSummary } from '../../rpc/response-views.js';
 
 /** Options for `connect`. The defaults suit most applications. */
 export interface ClientOptions {
@@ -241,14 +243,3 @@ export interface Session extends Tree, AsyncDisposable {
   /** Ends the session and deletes its ephemeral nodes. */
   close(): Promise<void>;
 }
-
-/** The status of a member and its view of the cluster. */
-export interface MemberStatusView extends Omit<StatusResponse, 'leader'> {
-  /** Name of the current leader, or undefined if the member knows of none. */
-  readonly leader: string | undefined;
-  /** Address of the responding member, as HOST:PORT. */
-  readonly endpoint: string;
-}
-
-/** A cluster member, as seen by the responding member. */
-export type MemberSummary = MemberInfo;

@@ -2,10 +2,11 @@
  * Public types for per-member diagnostics: recent events, subscribers, slow requests and
  * self-checks.
  */
+
 import type * as wire from '../../gen/index.js';
-import type { ClusterEvent } from '../../model/cluster-events.js';
 import type { MemberDiagnostics } from '../../model/diagnostics.js';
 import type { Caller, CallerState } from '../../model/subscribers.js';
+import type { MemberEvents } from '../../rpc/response-views.js';
 import type { MemberCallOptions } from './tree.js';
 
 export type {
@@ -30,6 +31,8 @@ export type {
   CallerState,
   RejectedUpdate,
 } from '../../model/subscribers.js';
+
+export type { MemberEvents } from '../../rpc/response-views.js';
 
 /** Options for `Diagnosis.slowRequests`. */
 export interface SlowRequestsOptions extends MemberCallOptions {
@@ -76,12 +79,6 @@ export interface LargestNodesOptions extends MemberCallOptions {
 
 /** The largest nodes of the tree. */
 export type LargestNodes = wire.LargestNodesResponse;
-
-/** The recent cluster events that one member has retained. */
-export interface MemberEvents extends Omit<wire.EventsResponse, 'events'> {
-  /** The events, oldest first. */
-  readonly events: readonly ClusterEvent[];
-}
 
 /** Diagnostic queries for a single member: the connected one, or the one at `options.endpoint`. */
 export interface Diagnosis {

@@ -21,8 +21,9 @@ import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
 import { toAgentChecks, toNodeMaintenanceCheck } from './check-entries.js';
 import { type Filter, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
-import { DATACENTER, toConsulService } from './json-entries.js';
+import { toConsulService } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
+import { DATACENTER } from './metadata.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';

@@ -18,7 +18,6 @@ import {
   NODE_SELECTORS,
   SERVICE_SELECTORS,
 } from './filter/selectors.js';
-import { DATACENTER } from './json-entries.js';
 import {
   checksBody,
   type Endpoint,
@@ -28,6 +27,7 @@ import {
   serviceChecksBody,
   servicesBody,
 } from './list-responses.js';
+import { DATACENTER } from './metadata.js';
 import {
   parseInstanceSelection,
   parseSelection,

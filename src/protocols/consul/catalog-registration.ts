@@ -10,8 +10,7 @@ import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/comp
 import { Agent } from './agent.js';
 import { jsonResponse } from './catalog-endpoints.js';
 import { COMMON_CHECK_FIELDS, toCheckSpec, toDistinctChecks } from './check-parser.js';
-import { DATACENTER } from './json-entries.js';
-import { type ConsulServiceData, getConsulServiceData } from './metadata.js';
+import { type ConsulServiceData, DATACENTER, getConsulServiceData } from './metadata.js';
 import { parseService, SERVICE_FIELDS, TENANCY_FIELDS } from './registration-parser.js';
 import {
   dictionary,

@@ -6,10 +6,7 @@
 import { createHash } from 'node:crypto';
 import { parseIp } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { getConsulServiceData } from './metadata.js';
-
-/** The name of the only datacenter. Clients display it as a label. */
-export const DATACENTER = 'dc1';
+import { DATACENTER, getConsulServiceData } from './metadata.js';
 
 /**
  * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit

@@ -11,6 +11,9 @@ import type { ProtocolData } from '../../model/instance-extension.js';
 
 export { toCatalogId } from '../../model/instance-extension.js';
 
+/** The name of the only datacenter. Clients display it as a label. */
+export const DATACENTER = 'dc1';
+
 /** Like `v.record`, but keeps keys such as "constructor". */
 const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
   v.custom<Readonly<Record<string, Value>>>(

@@ -1,0 +1,38 @@
+/**
+ * Response messages with their fields narrowed to domain types. The SDK returns them, and the CLI
+ * and a member's web UI format them.
+ */
+import type * as wire from '../gen/index.js';
+import type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';
+import type { ClusterEvent } from '../model/cluster-events.js';
+import type { ServiceHealth } from '../model/service-health.js';
+
+/** The status of a member and its view of the cluster. */
+export interface MemberStatusView extends Omit<wire.StatusResponse, 'leader'> {
+  /** Name of the current leader, or undefined if the member knows of none. */
+  readonly leader: string | undefined;
+  /** Address of the responding member, as HOST:PORT. */
+  readonly endpoint: string;
+}
+
+/** A cluster member, as seen by the responding member. */
+export type MemberSummary = wire.MemberInfo;
+
+/** The recent cluster events that one member has retained. */
+export interface MemberEvents extends Omit<wire.EventsResponse, 'events'> {
+  /** The events, oldest first. */
+  readonly events: readonly ClusterEvent[];
+}
+
+/** A service with its instance counts and health. */
+export type ServiceSummary = Omit<wire.ServiceSummary, keyof ServiceHealth> & ServiceHealth;
+
+/** Record of an ended registration, with the reason why the instance was deregistered. */
+export interface DepartureView extends wire.Departure {
+  readonly reason: DepartureReason;
+}
+
+/** An audit log entry: an operator action that was applied. */
+export interface AuditView extends wire.AuditEntry {
+  readonly action: AuditAction | ValueAction;
+}
