@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
-import { WAIT_TIMEOUT_MS } from './test/support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from './test/support/runner/timeouts.js';
 import { FIXED_SEED, FOLDERS, FULL_RUNS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
 /**
@@ -28,7 +28,7 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
     ...SOURCES,
     name: folder as string,
     include: [`test/${folder}/**/*.test.ts`],
-    setupFiles: rules.processes ? [] : ['test/support/tier-setup.ts'],
+    setupFiles: rules.processes ? [] : ['test/support/runner/tier-setup.ts'],
     provide: { folder, seed },
     isolate: rules.processes,
     // Retry only under scripts/test.mjs, whose report checks and prints every retry.

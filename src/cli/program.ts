@@ -29,20 +29,20 @@ const COMMAND_GROUPS: Readonly<
 > = {
   'Run:': {
     serve: async () => (await import('./commands/serve.js')).addServe,
-    agent: async () => (await import('./commands/agent.js')).addAgent,
+    agent: async () => (await import('./commands/agent/command.js')).addAgent,
     config: async () => (await import('./commands/serve.js')).addConfig,
     cert: async () => (await import('./commands/cert/command.js')).addCert,
     dev: async () => (await import('./commands/dev.js')).addDev,
   },
   'Inspect:': {
     ui: async () => (await import('./commands/ui.js')).addUi,
-    status: async () => (await import('./commands/status.js')).addStatus,
+    status: async () => (await import('./commands/status/command.js')).addStatus,
     members: async () => (await import('./commands/members.js')).addMembers,
     services: async () => (await import('./commands/services.js')).addServices,
     instances: async () => (await import('./commands/instances.js')).addInstances,
     hosts: async () => (await import('./commands/hosts.js')).addHosts,
     calls: async () => (await import('./commands/calls.js')).addCalls,
-    watch: async () => (await import('./commands/watch.js')).addWatch,
+    watch: async () => (await import('./commands/watch/command.js')).addWatch,
     why: async () => (await import('./commands/why.js')).addWhy,
     events: async () => (await import('./commands/events.js')).addEvents,
     doctor: async () => (await import('./commands/doctor/command.js')).addDoctor,
@@ -58,7 +58,7 @@ const COMMAND_GROUPS: Readonly<
   },
   'Operate:': {
     split: async () => (await import('./commands/split.js')).addSplit,
-    rollout: async () => (await import('./commands/rollout.js')).addRollout,
+    rollout: async () => (await import('./commands/rollout/command.js')).addRollout,
     drain: async () => (await import('./commands/deregister.js')).addDrain,
     undrain: async () => (await import('./commands/deregister.js')).addUndrain,
     upgrade: async () => (await import('./commands/members.js')).addUpgrade,
@@ -71,8 +71,8 @@ const COMMAND_GROUPS: Readonly<
     context: async () => addContext,
     tree: async () => (await import('./commands/tree/tree.js')).addTree,
     mirror: async () => (await import('./commands/mirror/command.js')).addMirror,
-    backup: async () => (await import('./commands/backup.js')).addBackup,
-    recover: async () => (await import('./commands/backup.js')).addRecover,
+    backup: async () => (await import('./commands/backup/command.js')).addBackup,
+    recover: async () => (await import('./commands/backup/command.js')).addRecover,
     bench: async () => (await import('./commands/bench/command.js')).addBench,
   },
   'Shell:': {

@@ -577,17 +577,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock, wake, sessionEnded, accessDenied } = options;
   const proposer = createProposer(options);
   const baseParts = createBaseParts(options, core);
-  const {
-    state,
-    raft,
-    peers,
-    outgoing,
-    originQueue,
-    writeAdmission,
-    readIndexRounds,
-    proposals,
-    recentEvents,
-  } = baseParts;
+  const { state, raft, peers, originQueue, proposals, recentEvents } = baseParts;
   const logClock = { nowMs: () => clock.nowMs(), wallMs: () => baseParts.clocks.wallMs() };
   const timestamps = new MonotonicTimestamps(logClock, () => applier.time);
   const stampMs = (): number => timestamps.next();
@@ -605,23 +595,15 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const isUnhealthy = (): boolean =>
     integrity.divergence !== undefined || baseParts.disks.own.disk === 'stalled';
   const events = { wake, sessionEnded, accessDenied, isUnhealthy };
-  const clientDeps = { state, clock, readIndexRounds, writeAdmission, leaderDuties, events };
   const clients = createClientSubsystem(
-    { ...baseParts, ...clientDeps, self, members: core.members },
+    { ...baseParts, clock, leaderDuties, events, self, members: core.members },
     { ...tuning, boot },
   );
-  const { reads, watches, counts, routing, sessions, requestAdmission, host, authorizer } = clients;
+  const parts = { ...baseParts, ...clients, clock, leaderDuties };
 
   const setQuarantined = (isOn: boolean): void => leadership.setQuarantined(isOn);
-  const quarantine = createQuarantine({
-    state,
-    originQueue,
-    requestAdmission,
-    host,
-    changed: setQuarantined,
-  });
-  const integrityDeps = { state, clock, peers, outgoing, requestAdmission, quarantine };
-  const integrity = new IntegrityMonitor(integrityDeps, self);
+  const quarantine = createQuarantine({ ...parts, changed: setQuarantined });
+  const integrity = new IntegrityMonitor({ ...parts, quarantine }, self);
   const onLeaderChanged = (): void => {
     originQueue.rewind();
     digestMarkers.restart();
@@ -629,35 +611,16 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     const leader = raft.leader === undefined ? '' : peers.nameOf(raft.leader);
     recentEvents.recordLeader(leader, raft.term, clock.wallMs());
   };
-  const leadership = new Leadership(
-    { state, clock, raft, peers, leaderDuties, onLeaderChanged },
-    tuning,
-  );
+  const leadership = new Leadership({ ...parts, onLeaderChanged }, tuning);
 
-  const upgrades = new ClusterUpgrades(self, { state, clock, raft, peers, leaderDuties }, tuning);
+  const upgrades = new ClusterUpgrades(self, parts, tuning);
   const onLeaderCommandApplied = (body: CommandBody, revision: Revision): void => {
     if (body.kind === 'upgrade') return upgrades.applied(revision);
     if (body.kind !== 'markDigest') return leaderDuties.onLeaderCommandApplied(body);
     digestMarkers.applied(revision, clock.nowMs());
     integrity.onMarkerApplied(revision);
   };
-  const eventConsumers = {
-    watches,
-    counts,
-    routing,
-    recentEvents,
-    leaderDuties,
-    onLeaderCommandApplied,
-  };
-  const applierDeps = {
-    ...eventConsumers,
-    state,
-    originQueue,
-    reads,
-    sessions,
-    authorizer,
-    requestAdmission,
-  };
+  const applierDeps = { ...parts, onLeaderCommandApplied };
   recentEvents.services.reset(options.appliedAt.time);
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {

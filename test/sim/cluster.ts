@@ -19,7 +19,7 @@ import { type SeededRandom, shuffled, type World } from './world.js';
 /** Cluster ID and first member number of the cluster that replaces the original one. */
 const REPLACEMENT_CLUSTER = { clusterId: asClusterId('f'.repeat(32)), firstMember: 10 };
 
-export class Cluster implements SimCluster {
+export class SimulatedCluster implements SimCluster {
   readonly world: World;
   readonly network: MemoryNetwork;
   members: SimMember[];
@@ -192,7 +192,7 @@ function createInitialConfiguration(
 }
 
 function createMembers(
-  { world, network, initialMembers: { voters: initialMembers } }: Cluster,
+  { world, network, initialMembers: { voters: initialMembers } }: SimulatedCluster,
   swarm: Swarm,
   clusterId: ClusterId,
 ): SimMember[] {

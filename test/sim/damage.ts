@@ -22,7 +22,7 @@ import {
   MemoryNetwork,
   NO_FAULTS,
 } from '../../src/transport/memory-network.js';
-import { divergeState } from '../support/diverge.js';
+import { divergeState } from '../support/fault-injection/diverge.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';
 import { World } from './world.js';
 

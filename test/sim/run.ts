@@ -11,7 +11,7 @@ import { listEras, STEP_CHECKS } from './checkers/steps.js';
 import { CHECK_FLEETS, FLEETS } from './clients/index.js';
 import { clientNetOf } from './clients/net/client-net.js';
 import { createClientFaults } from './clients/net/nemesis.js';
-import { Cluster } from './cluster.js';
+import { SimulatedCluster } from './cluster.js';
 import { NEMESES } from './faults/index.js';
 import type { Fleet, Nemesis, StepCheck } from './interfaces.js';
 import { runLostWrites } from './lost-writes.js';
@@ -106,7 +106,11 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
 }
 
 function summarize(
-  { world, activeMembers, problems }: Pick<Cluster, 'world' | 'activeMembers' | 'problems'>,
+  {
+    world,
+    activeMembers,
+    problems,
+  }: Pick<SimulatedCluster, 'world' | 'activeMembers' | 'problems'>,
   operations: number,
 ): RunResult {
   const { traceHash, events, counts } = world;
@@ -126,7 +130,7 @@ class Simulation {
   readonly #options: RunOptions;
   readonly #swarm: Swarm;
   readonly #world: World;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #fleets: readonly Fleet[];
   readonly #populations: readonly Population[];
   readonly #trace: StepCheck;
@@ -142,7 +146,7 @@ class Simulation {
     const hasChecks = options.scenario === 'checks';
     const swarm = hasChecks ? drawCheckSwarm(world) : drawSwarm(world);
     const fleets = hasChecks ? CHECK_FLEETS : FLEETS;
-    const cluster = new Cluster(world, swarm);
+    const cluster = new SimulatedCluster(world, swarm);
     this.#options = options;
     this.#swarm = swarm;
     this.#world = world;
@@ -170,7 +174,7 @@ class Simulation {
     );
   }
 
-  async run(): Promise<Cluster> {
+  async run(): Promise<SimulatedCluster> {
     for (const member of this.#cluster.members) member.start();
     await this.#bootstrap();
     await this.#runFaultPhase();

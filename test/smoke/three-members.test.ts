@@ -1,11 +1,11 @@
 /** Smoke test of the built CLI: three member processes with real disks and sockets. */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../support/client.js';
-import { TestCluster } from '../support/cluster.js';
-import { WAIT_TIMEOUT_MS } from '../support/timeouts.js';
+import { connect } from '../support/client/connect.js';
+import { ProcessCluster } from '../support/clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../support/runner/timeouts.js';
 
 test('a subscriber sees every join and leave, and no other change, when the leader is killed', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const [server, caller] = [connect(cluster.endpoints), connect(cluster.endpoints)];
   onTestFinished(async () => void (await Promise.all([server.close(), caller.close()])));
   // Use a long session timeout, so that a slow test machine cannot expire an instance. Only

@@ -19,7 +19,7 @@ import type { Instance } from '../../model/instance.js';
 import type { ManagedFilter } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { isRejection } from '../../model/registration-errors.js';
-import { getConsulServiceData } from '../../protocols/consul/metadata.js';
+import { getConsulServiceData } from '../../protocols/consul-common/metadata.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import {

@@ -18,7 +18,7 @@ import { REASON_HELP } from '../instance-actions.js';
 import { pick, toMemberJson } from '../json-output.js';
 import { parseCount } from '../option-parsers.js';
 import { type Column, paintRole, printRows, printText } from '../output.js';
-import { REACHABLE_COLUMN } from '../status/member-columns.js';
+import { REACHABLE_COLUMN } from './status/member-columns.js';
 
 const memberColumns = (members: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },

@@ -19,6 +19,7 @@ import { describeRollout } from '../../format/instance-counts.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
+import { driveRollout, startRollout } from '../commands/rollout/rollout-controller.js';
 import { waitForAbort } from '../exec/signals.js';
 import { fetchDirectly } from '../fetch-without-proxy.js';
 import {
@@ -33,7 +34,6 @@ import {
   withLocalCluster,
 } from '../local-cluster.js';
 import { formatPlainLogLine } from '../member/plain-log-format.js';
-import { driveRollout, startRollout } from '../rollout/rollout-controller.js';
 import { changeSplit, readServiceSnapshot, setVersionWeight } from '../service-settings.js';
 import { createScreen, type MemberRow, readKeys, type Screen, type ServerRow } from './screen.js';
 import { clockMs, type ServerStep } from './server-lifecycle-message.js';

@@ -5,10 +5,10 @@
  */
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
-import { startProbes } from '../../health/member/start-probes.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
+import { startProbes } from '../../server/probes/start-probes.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { onSignals, terminationSignals, waitForAbort } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';

@@ -9,6 +9,7 @@ import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import type { MemberStatus } from '../../model/peer-messages.js';
+import { DATACENTER } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -23,7 +24,6 @@ import { type Filter, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
 import { toConsulService } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
-import { DATACENTER } from './metadata.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';

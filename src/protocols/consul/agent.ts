@@ -13,6 +13,7 @@ import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-chang
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { toCatalogId } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -36,7 +37,6 @@ import {
   selectOnly,
   toCandidate,
 } from './machines.js';
-import { toCatalogId } from './metadata.js';
 import { toPrincipal } from './query-options.js';
 import type { ParsedService } from './registration-parser.js';
 

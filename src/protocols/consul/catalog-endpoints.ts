@@ -7,6 +7,7 @@ import type { Principal } from '../../api/member-fanout.js';
 import type { CatalogReader, CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import type { Time } from '../../lib/environment.js';
 import { extractHost, formatHostPort } from '../../lib/net/address.js';
+import { DATACENTER } from '../consul-common/metadata.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import { toLeaderHeaders } from './consistency.js';
 import { rejectFilter } from './filter/filter.js';
@@ -27,7 +28,6 @@ import {
   serviceChecksBody,
   servicesBody,
 } from './list-responses.js';
-import { DATACENTER } from './metadata.js';
 import {
   parseInstanceSelection,
   parseSelection,

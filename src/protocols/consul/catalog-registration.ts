@@ -6,11 +6,15 @@ import * as v from 'valibot';
 import { truncateOutput } from '../../health/check-output.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
+import {
+  type ConsulServiceData,
+  DATACENTER,
+  getConsulServiceData,
+} from '../consul-common/metadata.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 import { Agent } from './agent.js';
 import { jsonResponse } from './catalog-endpoints.js';
 import { COMMON_CHECK_FIELDS, toCheckSpec, toDistinctChecks } from './check-parser.js';
-import { type ConsulServiceData, DATACENTER, getConsulServiceData } from './metadata.js';
 import { parseService, SERVICE_FIELDS, TENANCY_FIELDS } from './registration-parser.js';
 import {
   dictionary,

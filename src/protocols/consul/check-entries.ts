@@ -10,8 +10,8 @@ import {
   worstStatus,
 } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
+import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
 import { toConsulServiceId, toConsulTags, toNodeName } from './json-entries.js';
-import { getConsulCheckData, getConsulServiceData } from './metadata.js';
 
 export interface ConsulCheck {
   readonly Node: string;

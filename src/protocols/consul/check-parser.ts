@@ -13,13 +13,13 @@ import {
   type ProbeTarget,
 } from '../../model/health-check.js';
 import { CHECK_OUTPUT_BYTES_MAX, CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
+import { encodeConsulCheckData } from '../consul-common/metadata.js';
 import {
   CONSUL_CHECK_DURATION_MS_MAX,
   CONSUL_CHECK_INTERVAL_MS_MIN,
   CONSUL_CHECK_THRESHOLD_MAX,
   CONSUL_CHECK_TIMEOUT_MS_MAX,
 } from './limits.js';
-import { encodeConsulCheckData } from './metadata.js';
 import {
   DURATION,
   dictionary,

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { parseIp } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { DATACENTER, getConsulServiceData } from './metadata.js';
+import { DATACENTER, getConsulServiceData } from '../consul-common/metadata.js';
 
 /**
  * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit

@@ -10,6 +10,7 @@ import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
+import { getConsulServiceData } from '../consul-common/metadata.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import { type ConsulCheck, isPassing, toConsulChecks } from './check-entries.js';
 import type { Filter } from './filter/filter.js';
@@ -22,7 +23,6 @@ import {
   toNodeMeta,
   toNodeName,
 } from './json-entries.js';
-import { getConsulServiceData } from './metadata.js';
 import type { InstanceSelection, Selection } from './query-options.js';
 
 /**

@@ -15,8 +15,8 @@ import {
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
+import { toCatalogId } from '../consul-common/metadata.js';
 import { toConsulServiceId } from './json-entries.js';
-import { toCatalogId } from './metadata.js';
 
 export interface Machine {
   /** The owner of the machine's instances: its source address, or the name of a catalog node. */

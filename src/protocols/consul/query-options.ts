@@ -7,10 +7,10 @@ import { parseDuration } from '../../lib/duration.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { HTTP_WAIT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
+import { DATACENTER } from '../consul-common/metadata.js';
 import type { CompatRequest } from '../http-common/compat-api.js';
 import { type Filter, parseBoolean, parseFilter } from './filter/filter.js';
 import type { FieldType } from './filter/selectors.js';
-import { DATACENTER } from './metadata.js';
 
 /** The wait time of a blocking query that does not specify `wait`. */
 const WAIT_MS_DEFAULT = 300_000;

@@ -6,6 +6,12 @@ import { isWildcard, PORT_MAX } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
 import {
+  type ConsulServiceData,
+  encodeConsulServiceData,
+  fromConsulWeight,
+  toInstanceTags,
+} from '../consul-common/metadata.js';
+import {
   CHECK_FIELDS,
   type CheckFields,
   type ProbeContext,
@@ -13,12 +19,6 @@ import {
   toDistinctChecks,
 } from './check-parser.js';
 import { type Machine, toInstanceId } from './machines.js';
-import {
-  type ConsulServiceData,
-  encodeConsulServiceData,
-  fromConsulWeight,
-  toInstanceTags,
-} from './metadata.js';
 import {
   dictionary,
   FLAG,

@@ -8,7 +8,7 @@ import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
-import { DATACENTER } from '../consul/metadata.js';
+import { DATACENTER } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import {
   type DnsClient,

@@ -3,7 +3,7 @@ import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js'
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
-import { getConsulServiceData } from '../consul/metadata.js';
+import { getConsulServiceData } from '../consul-common/metadata.js';
 
 export interface Target {
   /** An IP address, or a host name that the client resolves itself. */

@@ -5,14 +5,14 @@ import { createConnection } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { AgentProcess } from '../../support/agent-process.js';
-import { connect } from '../../support/client.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { hasCommand } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { AgentProcess } from '../../support/agent/process.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { hasCommand } from '../../support/system/languages.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/plain', import.meta.url));
 
@@ -29,7 +29,7 @@ function redis(port: number, ...args: string[]): Promise<string> {
 }
 
 async function setUp() {
-  const { endpoints } = await TestCluster.start({ members: 1 });
+  const { endpoints } = await ProcessCluster.start({ members: 1 });
   const client = connect(endpoints);
   onTestFinished(() => client.close());
   return { client, agent: new AgentProcess(endpoints) };

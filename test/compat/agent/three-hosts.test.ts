@@ -8,12 +8,16 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { MAIN } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { hasCommand } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { hasCommand } from '../../support/system/languages.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/plain', import.meta.url));
 /** Each host is named after the language of its server and its caller. */

@@ -19,11 +19,11 @@ import { WatcherScenario } from '../../support/consul/watcher-scenario.js';
 import { type ConsulWatcher, WATCHERS } from '../../support/consul/watchers.js';
 import { type DocsCluster, isSecured, startDocsMembers } from '../../support/docs/cluster.js';
 import { findShellBlock } from '../../support/docs/shell.js';
-import { recordMeasurement } from '../../support/drill.js';
-import { Program } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { TrafficGenerator } from '../../support/traffic.js';
+import { recordMeasurement } from '../../support/fault-injection/drill.js';
+import { TrafficGenerator } from '../../support/load/traffic.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Program } from '../../support/system/languages.js';
 
 /**
  * Setup timeout. With an empty Go build cache, compiling consul-template takes a minute on all

@@ -20,10 +20,15 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { installConsul, startConsul } from '../../support/consul/server.js';
-import { printProgress, recordMeasurement, seed, until } from '../../support/drill.js';
+import {
+  printProgress,
+  recordMeasurement,
+  seed,
+  until,
+} from '../../support/fault-injection/drill.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { CATALOG_DIFFERENCES, OWN_SERVICE } from './differ/catalog-differences.js';
 import { CatalogWorkload } from './differ/catalog-workload.js';
 import { Differ } from './differ/differ.js';

@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { installConsul, startConsul } from '../../support/consul/server.js';
-import { until } from '../../support/drill.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Processes } from '../../support/system/processes.js';
 
 const SETUP_TIMEOUT_MS = 600_000;
 const TEST_MS = 120_000;
@@ -36,7 +36,7 @@ test(
   async (context) => {
     skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
     const sourceConsul = await startConsul(consul as readonly string[], dir);
-    const cluster = await TestCluster.start({ members: 1, consul: true });
+    const cluster = await ProcessCluster.start({ members: 1, consul: true });
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());
     const processes = new Processes();

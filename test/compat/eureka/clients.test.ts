@@ -12,16 +12,16 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 import {
   describeMissingPrometheus,
   type EurekaClient,
   fetchClients,
-} from '../../support/eureka.js';
-import { Program, removeDir } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/protocols/eureka-programs.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Program, removeDir } from '../../support/system/languages.js';
 
 const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 const NAMES = ['npm', 'python', 'netflix'];
@@ -34,7 +34,7 @@ const running = new Map<string, Program>();
 /** Each client's output up to the point where a server is killed. */
 const outputBeforeKill = new Map<string, readonly string[]>();
 let clients: readonly EurekaClient[];
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let sdkClient: ReturnType<typeof connect>;
 let serverPort: number;
 let fetchTargets: () => Promise<string>;
@@ -103,7 +103,7 @@ function startPrometheus(port: number, server: string): void {
 async function startAll(): Promise<void> {
   clients = await fetchClients(dir);
   const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
-  cluster = await TestCluster.start({ eureka: true, onEnd });
+  cluster = await ProcessCluster.start({ eureka: true, onEnd });
   sdkClient = connect(cluster.endpoints);
   cleanups.push(() => sdkClient.close());
   const ports = await freePorts(2 + clients.length);

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { Program, removeDir, runOrThrow } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Program, removeDir, runOrThrow } from '../../support/system/languages.js';
 import { FAST_STARTUP_FLAGS } from '../../support/zookeeper/java.js';
 import { fetchJars, findMissingMavenTools } from '../../support/zookeeper/maven.js';
 
@@ -50,7 +50,7 @@ async function compile(context: TestContext, name: string): Promise<StartApplica
 /** Starts a member whose KV store has the property `greeting` for the application `web`. */
 async function startMember() {
   const flags = ['--consul-checks', '127.0.0.0/8'];
-  const cluster = await TestCluster.start({ members: 1, consul: true, flags });
+  const cluster = await ProcessCluster.start({ members: 1, consul: true, flags });
   const port = cluster.members[0]!.consulPort;
   const consul = new KvClient(`127.0.0.1:${port}`);
   expect((await consul.put('config/web/greeting', 'hello')).body).toBe(true);

@@ -7,8 +7,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
 
 const TEST_TIMEOUT_MS = 120_000;
@@ -20,7 +20,7 @@ let consul: KvClient;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     members: 1,
     consul: true,
     flags: ['--consul-checks', '127.0.0.0/8'],

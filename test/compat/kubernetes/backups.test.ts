@@ -10,11 +10,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { MAIN } from '../../support/cluster.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { tmpfsMissing } from '../../support/small-disk.js';
-import { getUnitSetting } from '../../support/systemd-unit.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { getUnitSetting } from '../../support/clusters/systemd-unit.js';
+import { tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster/', import.meta.url));
 const read = (path: string): string => readFileSync(join(CLUSTER_DIR, path), 'utf8');

@@ -16,11 +16,11 @@ import { parseAllDocuments } from 'yaml';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
 import { connect } from '../../../src/client/index.js';
 import { VERSION } from '../../../src/gen/version.js';
-import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
-import { until } from '../../support/drill.js';
-import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { Pods, readManifests, type StatefulSet } from '../../support/pods.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { Pods, readManifests, type StatefulSet } from '../../support/clusters/pods.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { describeMissingLoopbackRange } from '../../support/network/loopback.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 
 async function startPods(): Promise<Pods> {
   const pods = await Pods.create();

@@ -18,11 +18,11 @@ import {
   installFromConda,
   tryInstall,
 } from '../../support/consul/programs.js';
-import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
-import { until } from '../../support/drill.js';
-import { Program } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
+import { Program } from '../../support/system/languages.js';
 
 const SETUP_TIMEOUT_MS = 300_000;
 const TEST_MS = 180_000;

@@ -10,13 +10,17 @@ import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
 import { connect, type TlsOptions } from '../../../src/client/index.js';
-import { MAIN } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { exitMessage, normalizeOutput } from '../../support/process-output.js';
-import { Process } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/systemd-unit.js';
+import { exitMessage, normalizeOutput } from '../../support/assertions/process-output.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import {
+  getUnitSetting,
+  SimulatedMachines,
+  UNIT_FILE,
+} from '../../support/clusters/systemd-unit.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { describeMissingLoopbackRange } from '../../support/network/loopback.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Process } from '../../support/system/processes.js';
 
 /**
  * Maximum security exposure score (out of 100) that `systemd-analyze security` may give the unit.

@@ -5,10 +5,10 @@
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, summarizeDurations } from '../../support/drill.js';
-import { installPython } from '../../support/install.js';
-import { createWorkDir, Program, removeDir } from '../../support/languages.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, summarizeDurations } from '../../support/fault-injection/drill.js';
+import { installPython } from '../../support/system/install.js';
+import { createWorkDir, Program, removeDir } from '../../support/system/languages.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/reads-events.py', import.meta.url));
 const PACKAGES = [
@@ -31,7 +31,7 @@ test("Python's requests and sseclient-py deliver each server-sent event without 
   onTestFinished(() => removeDir(dir));
   const { env, missing } = await installPython(dir, PACKAGES);
   if (missing !== undefined) return context.skip(missing);
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const url = `http://${cluster.members[0]!.httpAddress}/api/v1/services/web`;

@@ -5,9 +5,9 @@
  */
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement } from '../../support/drill.js';
-import { findPython, type JsonLine, Python } from '../../support/python.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement } from '../../support/fault-injection/drill.js';
+import { findPython, type JsonLine, Python } from '../../support/system/python.js';
 
 /**
  * Session timeout of the Python client. The test checks that a killed client is deregistered much
@@ -28,7 +28,7 @@ function prepare(context: TestContext): Python {
 
 test('a Python gRPC client registers, reads and subscribes, and is deregistered after its grace period when killed', async (context) => {
   const python = prepare(context);
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];
 
   const watcher = python.start(second, 'subscribe', 'web');

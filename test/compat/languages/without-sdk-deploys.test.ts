@@ -10,8 +10,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, scaled, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, scaled, until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 import {
   buildGo,
   buildJava,
@@ -25,14 +26,13 @@ import {
   Program,
   readCodeBlocks,
   removeDir,
-} from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { Processes } from '../../support/processes.js';
+} from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 
 const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const processes = new Processes();
 let certs: string;
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 let client: Client;
 /** Environment of the example programs. */
@@ -51,7 +51,7 @@ beforeAll(async () => {
   for (const name of ['r1', 'r2', 'r3'])
     await processes.run('cert', 'member', name, '--dir', certs);
   const flags = ['--tls-dir', certs, '--tls', 'require'];
-  cluster = await TestCluster.start({ flags, onEnd: (close) => (closeCluster = close) });
+  cluster = await ProcessCluster.start({ flags, onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   process.env.ROLLCALL_CA = join(certs, 'ca.crt');
   const token = await createToken('web', 'service');

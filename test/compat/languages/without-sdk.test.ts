@@ -5,6 +5,7 @@
  */
 import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
 import { type DocsMembers, startDocsMembers } from '../../support/docs/cluster.js';
+import { freePorts } from '../../support/network/ports.js';
 import {
   buildGo,
   buildJava,
@@ -18,8 +19,7 @@ import {
   Program,
   readCodeBlocks,
   removeDir,
-} from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
+} from '../../support/system/languages.js';
 
 const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const localUrl = (port: number) => `http://127.0.0.1:${port}`;

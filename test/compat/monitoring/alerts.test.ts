@@ -6,16 +6,20 @@
  * with shorter intervals.
  */
 import { expect, test } from 'vitest';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  isFullLength,
+  printProgress,
+  recordMeasurement,
+} from '../../support/fault-injection/drill.js';
 import {
   type AlertScenario,
   lostQuorumScenario,
   startAlertClusters,
   toScrapeTarget,
-} from '../../support/alert-scenarios.js';
-import { TestCluster } from '../../support/cluster.js';
-import { isFullLength, printProgress, recordMeasurement } from '../../support/drill.js';
-import { Monitoring, missingMonitoringTools } from '../../support/monitoring.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/monitoring/alert-scenarios.js';
+import { Monitoring, missingMonitoringTools } from '../../support/monitoring/prometheus.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const MINUTE_MS = 60_000;
 const TIMEOUT_MS = 40 * MINUTE_MS;
@@ -64,7 +68,7 @@ if (isFullLength)
 else
   test('the pager is notified when the cluster loses its quorum, and again when it recovers', async (context) => {
     skipIfMissing(context, missingMonitoringTools());
-    const cluster = await TestCluster.start();
+    const cluster = await ProcessCluster.start();
     const intervals = { interval: '1s', groupInterval: '5s' };
     const monitoring = await Monitoring.start([toScrapeTarget('lost', cluster)], intervals);
     await monitoring.waitForAlert({ alert: 'RollcallWatchdog', status: 'firing' }, 0, MINUTE_MS);

@@ -13,7 +13,7 @@ import { parse } from 'yaml';
 import { QUERIES, renderDashboards } from '../../../cluster/grafana/generate.mjs';
 import { METRIC_DEFINITIONS as CALLERS } from '../../../src/integrations/metrics/instrument.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 interface Rule {
   readonly record?: string;

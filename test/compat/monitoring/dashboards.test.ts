@@ -23,11 +23,15 @@ import {
   type Registration,
 } from '../../../src/client/index.js';
 import { instrument } from '../../../src/integrations/metrics/index.js';
-import { toScrapeTarget } from '../../support/alert-scenarios.js';
-import { TestCluster } from '../../support/cluster.js';
-import { Monitoring, missingMonitoringTools, type ScrapeTarget } from '../../support/monitoring.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { toScrapeTarget } from '../../support/monitoring/alert-scenarios.js';
+import {
+  Monitoring,
+  missingMonitoringTools,
+  type ScrapeTarget,
+} from '../../support/monitoring/prometheus.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),
@@ -182,7 +186,7 @@ function findUnchangedPanels(panels: readonly PanelResult[]): readonly string[] 
 
 test('every dashboard panel has data, and the outage panels reflect the loss of instances and the leader', async (context) => {
   skipIfMissing(context, missingMonitoringTools());
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const leader = await cluster.untilLeader();
   const others = cluster.members.filter(({ name }) => name !== leader);
   // Connect the caller only to members that stay alive. After a failover, its call statistics would

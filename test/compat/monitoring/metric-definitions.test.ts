@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 test('promtool reports no lint errors for any metric definition', async (context) => {
   const metrics = createMetrics('0.1.0');

@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 
 function promtool(args: readonly string[], input = '') {
   return spawnSync('promtool', args, { input, encoding: 'utf8' });
@@ -13,7 +13,7 @@ function promtool(args: readonly string[], input = '') {
 
 test('promtool reports no lint errors for the metrics of a running member', async (context) => {
   if (promtool(['--version']).error !== undefined) context.skip('promtool is not installed');
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   await client.register('web', { address: '10.0.0.1', port: 80 });

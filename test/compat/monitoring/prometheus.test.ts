@@ -12,10 +12,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
 const TOOLS = ['prometheus', 'prometheus-node-exporter'];
@@ -71,7 +71,7 @@ async function startPrometheus(
 test('Prometheus HTTP service discovery finds each service host once and keeps its targets when members are down', async (context) => {
   const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
   skipIfMissing(context, missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`);
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const [first, ...others] = ['r1', 'r2', 'r3'];

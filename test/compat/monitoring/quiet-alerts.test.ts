@@ -9,16 +9,16 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client, Instance, Registration } from '../../../src/client/index.js';
+import type { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { MemberLinks } from '../../support/fault-injection/member-links.js';
 import {
   connectClient,
   startWithLongTimeout,
   toScrapeTarget,
-} from '../../support/alert-scenarios.js';
-import type { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { MemberLinks } from '../../support/member-links.js';
-import { MetricsRecording, missingPromtool } from '../../support/metrics-recording.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/monitoring/alert-scenarios.js';
+import { MetricsRecording, missingPromtool } from '../../support/monitoring/metrics-recording.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),
@@ -56,7 +56,7 @@ const register = (client: Client, service: string, id: string): Promise<Registra
   client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...LONG_TIMEOUT });
 
 /** Restarts the members one at a time. Each restart makes the member miss one scrape. */
-async function restartMembers(cluster: TestCluster, recording: MetricsRecording): Promise<void> {
+async function restartMembers(cluster: ProcessCluster, recording: MetricsRecording): Promise<void> {
   for (const { name } of cluster.members) {
     await cluster.stop(name);
     await recording.sample();

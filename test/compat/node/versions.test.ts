@@ -3,9 +3,9 @@
  * conda-forge.
  */
 import { expect, test } from 'vitest';
-import { hasCommand } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { hasCommand } from '../../support/system/languages.js';
+import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 
 test.for([22, 24])(
   'the unit, protocol and smoke tests pass on Node.js %i',

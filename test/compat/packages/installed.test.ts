@@ -19,10 +19,10 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { packPackages } from '../../../scripts/release/packages.mjs';
-import { install } from '../../support/install.js';
-import { readCodeBlocks } from '../../support/languages.js';
-import { freeBasePort } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { freeBasePort } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { install } from '../../support/system/install.js';
+import { readCodeBlocks } from '../../support/system/languages.js';
 
 const run = promisify(execFile);
 const TIMEOUT_MS = 120_000;

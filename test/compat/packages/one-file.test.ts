@@ -13,8 +13,8 @@ import {
   buildSingleExecutable,
   checkSeaPrerequisites,
 } from '../../../scripts/release/one-file.mjs';
-import { freeBasePort } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { freeBasePort } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const WAIT_OPTIONS = { timeout: 30_000, interval: 50 };
 const skipReason = checkSeaPrerequisites();

@@ -11,10 +11,10 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { install } from '../../support/install.js';
-import { findCommands, findProgram, readCodeBlocks } from '../../support/languages.js';
-import { pack } from '../../support/npm-pack.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { install } from '../../support/system/install.js';
+import { findCommands, findProgram, readCodeBlocks } from '../../support/system/languages.js';
+import { pack } from '../../support/system/npm-pack.js';
 
 const run = promisify(execFile);
 const BLOCKS = readCodeBlocks('docs/guides/sdk.md');

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkImagePrerequisites } from '../../../scripts/release/image.mjs';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 test('a release skips the container image if debootstrap or micromamba is not installed', () => {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));

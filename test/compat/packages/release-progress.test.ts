@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const SCRIPT = fileURLToPath(new URL('../../../scripts/release.mjs', import.meta.url));
 /** Only root builds the container image, which takes minutes. */

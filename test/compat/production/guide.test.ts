@@ -11,12 +11,12 @@ import {
   buildSingleExecutable,
   checkSeaPrerequisites,
 } from '../../../scripts/release/one-file.mjs';
-import { until } from '../../support/drill.js';
-import { Hosts } from '../../support/hosts.js';
-import { hasCommand, readCodeBlocks } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { describeMissingSystemdSupport, SystemdHost } from '../../support/systemd-host.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { describeMissingSystemdSupport, SystemdHost } from '../../support/clusters/systemd-host.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Hosts } from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { hasCommand, readCodeBlocks } from '../../support/system/languages.js';
 
 const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster', import.meta.url));
 const RUNBOOK = new URL('../../../docs/operations/runbook.md', import.meta.url);

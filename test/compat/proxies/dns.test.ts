@@ -8,17 +8,17 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { TrafficGenerator } from '../../support/load/traffic.js';
+import { freePorts } from '../../support/network/ports.js';
 import {
   describeMissingProxies,
   startCaddy,
   startHaproxy,
   startNginx,
-} from '../../support/dns-proxies.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { TrafficGenerator } from '../../support/traffic.js';
+} from '../../support/protocols/dns/proxies.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 /**
@@ -31,7 +31,7 @@ const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 test('proxies that use DNS discovery lose no request while servers and members come and go', async (context) => {
   skipIfMissing(context, describeMissingProxies());
-  const cluster = await TestCluster.start({ dns: true });
+  const cluster = await ProcessCluster.start({ dns: true });
   const [serverPort, ...ports] = (await freePorts(4)) as [number, number, number, number];
   const dnsPorts = cluster.members.map(({ dnsPort }) => dnsPort);
   const plan = { dir: cluster.dir, dnsPorts, serverPort };

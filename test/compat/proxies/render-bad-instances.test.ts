@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parseTemplate, toTemplateServers } from '../../../src/cli/commands/render/template.js';
-import { instance } from '../../support/instance.js';
-import { useSingleMemberCluster } from '../../support/one-member.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { instance } from '../../support/builders/instance.js';
+import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const rig = useSingleMemberCluster();
 

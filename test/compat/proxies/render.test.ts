@@ -13,11 +13,11 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { type Process, Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { type Process, Processes } from '../../support/system/processes.js';
 
 const repoPath = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const GUIDE_TEXT = readFileSync(repoPath('docs/guides/templates.md'), 'utf8');
@@ -158,7 +158,7 @@ test.for(['nginx', 'haproxy'] as const)(
   { timeout: 240_000 },
   async (name, context) => {
     skipIfMissing(context, spawnSync(name, ['-v']).error && `needs ${name}`);
-    const cluster = await TestCluster.start();
+    const cluster = await ProcessCluster.start();
     const processes = new Processes();
     processes.endpoints = cluster.endpoints;
     onTestFinished(() => processes.stopAll());

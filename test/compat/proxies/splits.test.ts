@@ -13,20 +13,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { Processes } from '../../support/processes.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
 import { get as read, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Processes } from '../../support/system/processes.js';
 
 const ROLLBACK_MS_MAX = 20_000;
 const VERSION_BY_ADDRESS = { '127.0.0.1': '7', '127.0.0.2': '7', '127.0.0.8': '8' } as const;
 const NEW_VERSION_ADDRESS = '127.0.0.8';
 
 const processes = new Processes();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 let client: Client;
 /** The port that all servers listen on. */
@@ -36,7 +36,7 @@ let port: number;
 beforeAll(async () => {
   const adapters = { dns: true, consul: true, zookeeper: true };
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
-  cluster = await TestCluster.start({ members: 1, ...adapters, onEnd });
+  cluster = await ProcessCluster.start({ members: 1, ...adapters, onEnd });
   processes.endpoints = cluster.endpoints;
   client = connect(cluster.endpoints);
   [port] = (await freePorts(1)) as [number];
@@ -69,7 +69,7 @@ const pause = (ms: number) => sleep(ms, undefined);
  */
 function createCallers(): Readonly<Record<string, FetchWeights>> {
   const [{ httpAddress, consulPort, dnsPort, zookeeperPort }] = cluster.members as [
-    TestCluster['members'][0],
+    ProcessCluster['members'][0],
   ];
   const discovery = client.discover('web');
   const service = `http://${httpAddress}/api/v1/services/web`;

@@ -9,13 +9,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, type TestContext, test } from 'vitest';
-import { TestCluster, type TestClusterOptions } from '../../support/cluster.js';
+import { ProcessCluster, type TestClusterOptions } from '../../support/clusters/processes.js';
 import { startFailoverProxy } from '../../support/consul/programs.js';
-import { formatSeconds, recordMeasurement } from '../../support/drill.js';
-import { COMPILE_TIMEOUT_MS, Program, removeDir } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { formatSeconds, recordMeasurement } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { COMPILE_TIMEOUT_MS, Program, removeDir } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 import {
   type Clients,
   installClients,
@@ -56,8 +56,11 @@ interface ServerOptions {
 }
 
 /** Starts a cluster, and returns the actions of a scenario. */
-async function startRig(options: TestClusterOptions) {
-  const cluster = await TestCluster.start({ ...options, onEnd: (close) => cleanups.push(close) });
+async function startFixture(options: TestClusterOptions) {
+  const cluster = await ProcessCluster.start({
+    ...options,
+    onEnd: (close) => cleanups.push(close),
+  });
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;
   cleanups.push(() => processes.stopAll());
@@ -89,7 +92,7 @@ class Scenario {
 
   /** Starts the clients, or restarts those that are running. */
   async startCallers(
-    rig: Awaited<ReturnType<typeof startRig>>,
+    rig: Awaited<ReturnType<typeof startFixture>>,
     xdsAddress: string,
     languages: readonly Language[] = LANGUAGES,
   ) {
@@ -131,7 +134,7 @@ describe('connected to members, while instances change and a member is killed', 
   const scenario = new Scenario();
 
   beforeAll(async () => {
-    const rig = await startRig({ xds: true });
+    const rig = await startFixture({ xds: true });
     const { cluster, run, startServer } = rig;
     // This stands in for a DNS name of all members. It connects to r1 while that member runs.
     const loadBalancer = await startFailoverProxy(cluster.members.map(({ xdsPort }) => xdsPort));
@@ -177,7 +180,7 @@ describe('connected to an agent, while one instance fails every call', () => {
   const scenario = new Scenario();
 
   beforeAll(async () => {
-    const rig = await startRig({ members: 1 });
+    const rig = await startFixture({ members: 1 });
     const { cluster, processes, run, startServer } = rig;
     const [port] = await freePorts(1);
     const otherPorts = ['proxy', 'consul', 'dns', 'http'].flatMap((api) => [
@@ -239,7 +242,7 @@ test(
   async (context) => {
     const command = clients.Go;
     if (typeof command === 'string') return context.skip(command);
-    const { cluster, processes, run, startServer, startCaller } = await startRig({ xds: true });
+    const { cluster, processes, run, startServer, startCaller } = await startFixture({ xds: true });
     await Promise.all([startServer('a'), startServer('b')]);
     await run('split web version=8 --weight 0');
     await startServer('canary', { version: '8', isFailing: true });

@@ -5,14 +5,14 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import {
   createWorkDir,
   hasCommand,
   Program,
   removeDir,
   runOrThrow,
-} from '../../support/languages.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/system/languages.js';
 import { expectDocumented, expectSteps } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 

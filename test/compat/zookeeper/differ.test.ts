@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { printProgress, recordMeasurement, seed } from '../../support/drill.js';
+import { printProgress, recordMeasurement, seed } from '../../support/fault-injection/drill.js';
 import { CLIENTS } from '../../support/protocols/zookeeper/jute/captures.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { findMissingJavaTools } from '../../support/zookeeper/java.js';
 import { ALLOWED_DIFFERENCES } from './differ/allowed.js';
 import { AVOIDED_CASES } from './differ/avoided.js';

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
-import { extractNumbers } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { extractNumbers } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Processes } from '../../support/system/processes.js';
 import { findMissingJavaTools } from '../../support/zookeeper/java.js';
 import { RawClient } from '../../support/zookeeper/raw-client.js';
 import type { ZkAclEntry, ZkRequest } from '../../support/zookeeper/requests.js';
@@ -84,7 +84,7 @@ test('tree import copies a ZooKeeper tree, fails clearly when ZooKeeper is down,
   skipIfMissing(context, findMissingJavaTools());
   const [{ port, stop }, cluster] = await Promise.all([
     startStandalone(),
-    TestCluster.start({ members: 1 }),
+    ProcessCluster.start({ members: 1 }),
   ]);
   onTestFinished(stop);
   const zkClient = await populateZooKeeper(port);

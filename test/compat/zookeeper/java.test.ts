@@ -4,10 +4,10 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { until } from '../../support/drill.js';
-import { Program } from '../../support/languages.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Program } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 import { expectSteps, recordResult } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {

@@ -4,11 +4,11 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { Program } from '../../support/languages.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Program } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 import {
   classPath,
   compilePrograms,
@@ -47,7 +47,7 @@ test(
     skipIfMissing(context, skipReason);
     const [zookeeper, cluster] = await Promise.all([
       startStandalone(),
-      TestCluster.start({ members: 1 }),
+      ProcessCluster.start({ members: 1 }),
     ]);
     onTestFinished(zookeeper.stop);
     const processes = new Processes();

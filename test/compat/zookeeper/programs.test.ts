@@ -3,7 +3,7 @@
  * working when the leader is killed.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { startEnsemble } from '../../support/zookeeper/ensemble.js';
 import { fetchProgram, findMissingMavenTools } from '../../support/zookeeper/maven.js';
 import { runSteps } from '../../support/zookeeper/steps.js';

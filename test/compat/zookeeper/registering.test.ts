@@ -5,9 +5,9 @@
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { until } from '../../support/drill.js';
-import { hasCommand, Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { hasCommand, Program } from '../../support/system/languages.js';
 import { recordResult } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {

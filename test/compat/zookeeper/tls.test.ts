@@ -7,10 +7,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { hasCommand } from '../../support/languages.js';
-import { Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { hasCommand } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 import {
   classPath,
   FAST_STARTUP_FLAGS,
@@ -45,7 +45,7 @@ except Exception as error:
 const processes = new Processes();
 const certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
 const file = (name: string): string => join(certs, name);
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
@@ -55,7 +55,7 @@ beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => {
     closeCluster = close;
   };
-  cluster = await TestCluster.start({ members: 1, zookeeper: true, flags, onEnd });
+  cluster = await ProcessCluster.start({ members: 1, zookeeper: true, flags, onEnd });
 }, TIMEOUT_MS);
 
 afterAll(async () => {

@@ -3,19 +3,19 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { AgentProcess } from '../../support/agent-process.js';
-import { connect } from '../../support/client.js';
-import { TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
+import { AgentProcess } from '../../support/agent/process.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const ALLOW = '--allow-local-registration';
 const LONG_SESSION = [ALLOW, '--session-timeout', '10m'];
 const ALL_REGISTERED = ['file UP', 'held@host1 DOWN', 'live@host1 UP'];
 
 async function setUp() {
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const agent = new AgentProcess(cluster.endpoints);

@@ -10,9 +10,9 @@ import {
   TestRegistry,
   ttlCheck,
 } from '../../support/agent/registry.js';
-import { TestCluster } from '../../support/cluster.js';
-import { Processes } from '../../support/processes.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { Processes } from '../../support/system/processes.js';
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 20 });
 
@@ -36,7 +36,7 @@ test('a command check keeps its result across a restart, while the command still
 });
 
 test('after a restore, a running agent registers its instances again with their checks', async () => {
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = cluster.endpoints;

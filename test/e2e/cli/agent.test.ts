@@ -5,13 +5,13 @@ import { readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { AgentProcess } from '../../support/agent-process.js';
-import { connect } from '../../support/client.js';
-import { TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
+import { AgentProcess } from '../../support/agent/process.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 
 async function setUp() {
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const agent = new AgentProcess(cluster.endpoints);

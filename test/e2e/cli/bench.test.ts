@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 const processes = new Processes();
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-bench-'));
@@ -19,7 +19,7 @@ let closeCluster: () => Promise<void>;
 let client: Client;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  const cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   client = connect(cluster.endpoints);
   const mix = '{ get: 5, set: 5, list: 5, subscribe: 2, boot: 1, deploy: 1, crash: 1 }';

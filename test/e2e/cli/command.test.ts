@@ -9,11 +9,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { MAIN, TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
-import { freePorts } from '../../support/ports.js';
-import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
-import { type Process, Processes } from '../../support/processes.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/assertions/process-output.js';
+import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
+import { freePorts } from '../../support/network/ports.js';
+import { type Process, Processes } from '../../support/system/processes.js';
 
 const processes = new Processes();
 const SERVER_SCRIPT = `
@@ -25,10 +25,10 @@ const SERVER_SCRIPT = `
   setTimeout(() => server.listen(Number(process.env.PORT), '127.0.0.1'), 300);`;
 
 let closeCluster: () => Promise<void>;
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
 });
 
@@ -196,7 +196,9 @@ describe('waiting for and looking up instances', () => {
     ];
     expect((await processes.run(...waitForMissingArgs)).code).toBe(0);
     for (const command of ['instances', 'services callers', 'url', 'call']) {
-      expect((await processes.run(...command.split(' '), 'stoer')).err).toMatch(/stoer.*\bstore\b/s);
+      expect((await processes.run(...command.split(' '), 'stoer')).err).toMatch(
+        /stoer.*\bstore\b/s,
+      );
     }
     const set = await processes.run('services', 'set', 'stoer', '--expect', '3');
     expect(set.err).toMatch(/stoer.*\bstore\b/s);

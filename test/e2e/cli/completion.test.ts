@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { MAIN, TestCluster } from '../../support/cluster.js';
+import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 50 };
 /**
@@ -30,7 +30,7 @@ let client: Client;
 let binDir: string;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     members: 1,
     onEnd: (close) => (closeCluster = close),
   });

@@ -3,17 +3,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 const INSTANCES = 60;
 const SECRET = 'what-a-node-holds';
 const TIMEOUT_MS = 60_000;
 
 const processes = new Processes();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 
 interface EventRow {
@@ -24,7 +24,7 @@ interface EventRow {
 }
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
 }, TIMEOUT_MS);
 

@@ -11,8 +11,8 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Registration } from '../../../src/client/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
-import { useSingleMemberCluster } from '../../support/one-member.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 

@@ -5,10 +5,10 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 test('a standby `rollcall mirror` process takes over when the active one is killed, and no mirrored instance is deregistered', async () => {
   const [sourceCluster, targetCluster] = await Promise.all([

@@ -3,17 +3,20 @@
  * not claim that a lock is held or that a service is missing. One of two members is killed.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 const NO_QUORUM_EXIT_CODE = 3;
 const processes = new Processes();
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({ members: 2, onEnd: (close) => (closeCluster = close) });
+  const cluster = await ProcessCluster.start({
+    members: 2,
+    onEnd: (close) => (closeCluster = close),
+  });
   processes.endpoints = cluster.endpoints;
   await cluster.kill('r2');
   // Wait until the surviving member r1 notices that it has lost its quorum.

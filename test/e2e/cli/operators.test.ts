@@ -10,18 +10,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { freePorts } from '../../support/ports.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   DURATION,
   extractNumbers,
   MEMBER_NAME,
   normalizeOutput,
   OPERATOR,
-} from '../../support/process-output.js';
-import { type Process, Processes, type ProcessResult } from '../../support/processes.js';
+} from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { type Process, Processes, type ProcessResult } from '../../support/system/processes.js';
 
 const processes = new Processes();
 const registrars = new Map<string, Process>();
@@ -37,7 +37,7 @@ const LIVENESS_FLAGS: Readonly<Record<string, readonly string[]>> = {
 };
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  const cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   ports = await freePorts(IDS.length + 1);
   // Start them one at a time, because processes that start together starve each other of CPU.

@@ -7,19 +7,19 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { createProgram } from '../../../src/cli/program.js';
 import {
   driveRollout,
   requireRollout,
   startRollout,
   transitionTo,
   updateRollout,
-} from '../../../src/cli/rollout/rollout-controller.js';
-import { createCommandVerifier } from '../../../src/cli/rollout/step-verification.js';
+} from '../../../src/cli/commands/rollout/rollout-controller.js';
+import { createCommandVerifier } from '../../../src/cli/commands/rollout/step-verification.js';
+import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };
 const POLL_OPTIONS = { timeout: 10_000 };

@@ -5,9 +5,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
-import { TestCluster } from '../../support/cluster.js';
-import { Processes } from '../../support/processes.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { Processes } from '../../support/system/processes.js';
 
 const UNHEALTHY = [
   'dead down none_up',
@@ -35,7 +35,7 @@ async function reportCalls(endpoint: string, service: string, ok: number, failed
   await caller.close();
 }
 
-async function createServices({ endpoints }: TestCluster): Promise<void> {
+async function createServices({ endpoints }: ProcessCluster): Promise<void> {
   const client = connect(endpoints);
   onTestFinished(() => client.close());
   let port = 8000;
@@ -56,7 +56,7 @@ async function createServices({ endpoints }: TestCluster): Promise<void> {
 }
 
 test('the UI, the CLI and the metrics report a service as unhealthy when it has no UP instance, 30% failed calls, or fewer instances than expected', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = cluster.endpoints;

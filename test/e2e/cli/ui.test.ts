@@ -6,19 +6,19 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { ClusterView, OverviewView, ServicePageView } from '../../../src/model/ui-views.js';
-import { TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
-import { Processes } from '../../support/processes.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { Processes } from '../../support/system/processes.js';
 
 const TIMEOUT_MS = 90_000;
 
 const processes = new Processes();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
 }, TIMEOUT_MS);
 

@@ -12,11 +12,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { MAIN, TestCluster } from '../../support/cluster.js';
-import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { freePorts } from '../../support/ports.js';
-import { type Process, Processes } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
+import { describeMissingLoopbackRange } from '../../support/network/loopback.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { type Process, Processes } from '../../support/system/processes.js';
 
 /**
  * Interval between the requests of a client that polls the REST API. It is much longer than a watch
@@ -48,7 +48,7 @@ let client: Client;
 let httpAddress: string;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     members: 1,
     onEnd: (close) => (closeCluster = close),
   });

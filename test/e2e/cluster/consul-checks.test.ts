@@ -8,8 +8,8 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
 
 /**
  * Number of instances to register: enough that each of the three members is assigned some of their
@@ -19,7 +19,7 @@ const SERVER_COUNT = 12;
 const MEASUREMENT_MS = 5_000;
 
 test('members share Consul health checks and take over those of a killed member', async () => {
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     consul: true,
     flags: ['--consul-checks', '127.0.0.0/8'],
   });

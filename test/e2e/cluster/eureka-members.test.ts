@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 
 const HEADERS = { accept: 'application/json', 'content-type': 'application/json' };
 const IDS = Array.from({ length: 10 }, (_, i) => `orders:${8080 + i}`);
@@ -19,7 +19,7 @@ const CLIENT_TIMEOUT_MS = 5_000;
 const WITHOUT_LEADER_MS = 2_000;
 
 function sendRequest(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   member: string,
   path: string,
   options: RequestInit = {},
@@ -32,7 +32,7 @@ function sendRequest(
   });
 }
 
-function register(cluster: TestCluster, member: string, id: string): Promise<Response> {
+function register(cluster: ProcessCluster, member: string, id: string): Promise<Response> {
   const port = { $: Number(id.split(':')[1]), '@enabled': true };
   const instance = {
     app: 'orders',
@@ -47,11 +47,11 @@ function register(cluster: TestCluster, member: string, id: string): Promise<Res
   });
 }
 
-const renew = (cluster: TestCluster, member: string, id: string) =>
+const renew = (cluster: ProcessCluster, member: string, id: string) =>
   sendRequest(cluster, member, `/orders/${id}`, { method: 'PUT' });
 
 async function listInstanceIds(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   member: string,
 ): Promise<readonly string[] | number> {
   const response = await sendRequest(cluster, member, '');
@@ -66,7 +66,7 @@ async function listInstanceIds(
 }
 
 test('Eureka registrations survive the crash of the member that accepted them, and a registration during a leader election succeeds afterwards', async () => {
-  const cluster = await TestCluster.start({ eureka: true });
+  const cluster = await ProcessCluster.start({ eureka: true });
   const leader = await cluster.untilLeader();
   for (const id of IDS) expect((await register(cluster, leader, id)).status).toBe(204);
   await cluster.kill(leader);
@@ -97,7 +97,7 @@ test('Eureka registrations survive the crash of the member that accepted them, a
 });
 
 test('a Eureka registration without a quorum waits until the quorum returns', async () => {
-  const cluster = await TestCluster.start({ eureka: true });
+  const cluster = await ProcessCluster.start({ eureka: true });
   const leader = await cluster.untilLeader();
   const others = ['r1', 'r2', 'r3'].filter((name) => name !== leader);
   for (const name of others) cluster.signal(name, 'SIGSTOP');

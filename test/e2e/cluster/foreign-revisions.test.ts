@@ -25,7 +25,9 @@ import {
   ERROR_TRAILER,
   services,
 } from '../../../src/rpc/service-definitions.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { connectRaw } from '../../support/protocols/grpc/raw-stream.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import {
   createWorkDir,
   findCommands,
@@ -36,10 +38,8 @@ import {
   removeDir,
   runOrThrow,
   writeFileIn,
-} from '../../support/languages.js';
-import { findPython } from '../../support/python.js';
-import { connectRaw } from '../../support/raw-stream.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/system/languages.js';
+import { findPython } from '../../support/system/python.js';
 import {
   classPath,
   compilePrograms,
@@ -147,7 +147,7 @@ async function populate(caller: RawClient, value: string): Promise<void> {
 test(
   'plain gRPC calls with an old revision detect a replaced cluster, whether its revision is lower or higher',
   async () => {
-    const cluster = await TestCluster.start({ members: 1 });
+    const cluster = await ProcessCluster.start({ members: 1 });
     const [address] = cluster.endpoints as [string];
     const originalClient = new RawClient(address);
     await advanceRevisionPast(originalClient, 100);
@@ -204,7 +204,7 @@ test(
  * print for the original cluster and for each replacement.
  */
 interface ReconnectScenario {
-  readonly command: (cluster: TestCluster) => readonly string[];
+  readonly command: (cluster: ProcessCluster) => readonly string[];
   readonly cwd?: string;
   readonly expectedLines: readonly [first: RegExp, below: RegExp, above: RegExp];
 }
@@ -219,7 +219,7 @@ async function runAcrossReplacements({
   cwd,
   expectedLines,
 }: ReconnectScenario): Promise<readonly string[]> {
-  const cluster = await TestCluster.start({ members: 1, zookeeper: true });
+  const cluster = await ProcessCluster.start({ members: 1, zookeeper: true });
   const caller = new RawClient(cluster.endpoints[0]!);
   await advanceRevisionPast(caller, 60);
   await populate(caller, 'first');
@@ -254,7 +254,7 @@ test(
     runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python!), { cwd });
     for (const file of ['connection.py', 'subscribe.py'])
       writeFileIn(cwd, file, findProgram(blocks, file));
-    const command = ({ endpoints }: TestCluster) => [
+    const command = ({ endpoints }: ProcessCluster) => [
       python!,
       '-u',
       'subscribe.py',

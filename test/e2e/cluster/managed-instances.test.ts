@@ -8,9 +8,14 @@ import { Agent, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, scaled, until } from '../../support/drill.js';
-import { Processes } from '../../support/processes.js';
+import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
+import {
+  formatSeconds,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 const OPTIONS = { consul: true, flags: ['--consul-checks', '127.0.0.0/8'] };
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -29,12 +34,12 @@ class Fleet {
   isHealthy = true;
   /** The instances whose heartbeat a member has rejected because it does not know the check. */
   readonly unknown = new Set<string>();
-  readonly #cluster: TestCluster;
+  readonly #cluster: ProcessCluster;
   readonly #options: FleetOptions;
   readonly #agent = new Agent({ keepAlive: true });
   readonly #stopped = new AbortController();
 
-  constructor(cluster: TestCluster, options: FleetOptions) {
+  constructor(cluster: ProcessCluster, options: FleetOptions) {
     this.#cluster = cluster;
     this.#options = options;
     onTestFinished(() => {
@@ -130,7 +135,7 @@ async function readMetric({ httpAddress }: TestMember, series: string) {
 }
 
 test('2,000 instances with steady TTL and HTTP checks write no log entry', async () => {
-  const cluster = await TestCluster.start(OPTIONS);
+  const cluster = await ProcessCluster.start(OPTIONS);
   const fleet = new Fleet(cluster, { size: 2_000, intervalMs: 10_000, ttlMs: 30_000 });
   await fleet.start();
   // The leader writes a digest marker 5 s after the last change.
@@ -158,7 +163,7 @@ test('2,000 instances with steady TTL and HTTP checks write no log entry', async
 }, 300_000);
 
 test('30 instances survive member kills, a full restart and a restore without registering again', async () => {
-  const cluster = await TestCluster.start(OPTIONS);
+  const cluster = await ProcessCluster.start(OPTIONS);
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = cluster.endpoints;

@@ -7,11 +7,11 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { TestCluster } from '../../support/cluster.js';
-import { errorWith } from '../../support/errors.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
+import { Processes } from '../../support/system/processes.js';
 
 /** Test timeout, long enough to run several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;
@@ -19,7 +19,7 @@ const STAGING = ['--namespace', 'staging'] as const;
 
 const processes = new Processes();
 const clients: Client[] = [];
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 
 function createClient(options: ClientOptions = {}): Client {
@@ -29,7 +29,7 @@ function createClient(options: ClientOptions = {}): Client {
 }
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     zookeeper: true,
     flags: ['--zookeeper-namespace', 'staging'],
     onEnd: (close) => (closeCluster = close),

@@ -9,17 +9,22 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { probeMember } from '../../../src/transport/bootstrap.js';
-import { TestCluster } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, scaled, until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { Processes } from '../../support/processes.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  formatSeconds,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
+import { Processes } from '../../support/system/processes.js';
 
 const PER_SECOND = scaled(100, 500);
 const START_MS = 60_000;
 
 test('a join secret can be added to a running cluster by rolling restarts, first optional and then required, without losing a write', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const file = join(cluster.dir, 'join-secret');
   writeFileSync(file, randomBytes(32).toString('hex'), { mode: 0o600 });
   const processes = new Processes();

@@ -12,10 +12,10 @@ import { type Client, type ClientLogger, connect } from '../../../src/client/ind
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createFetch } from '../../../src/integrations/http/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
 import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
-import { Processes } from '../../support/processes.js';
+import { Processes } from '../../support/system/processes.js';
 
 const addressAt = (port: number) => ({ address: '127.0.0.1', port });
 
@@ -35,7 +35,7 @@ const countReplacementWarnings = (warnings: readonly string[]): number =>
 test.each([1, 3])(
   'SDK service discovery, watches and registrations recover after the cluster is replaced by a new one with %i members',
   async (members) => {
-    const cluster = await TestCluster.start({ members });
+    const cluster = await ProcessCluster.start({ members });
     const { endpoints } = cluster;
     const oldClient = connect(endpoints);
     for (const port of [1, 2, 3, 4])
@@ -94,7 +94,7 @@ test.each([1, 3])(
 );
 
 test('gRPC channels, fetch and `watch --exec` pick up the instances of a replacement cluster', async () => {
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const { endpoints, dir } = cluster;
   const oldClient = connect(endpoints);
   await oldClient.register('web', addressAt(1), { id: 'old' });
@@ -142,8 +142,8 @@ test('gRPC channels, fetch and `watch --exec` pick up the instances of a replace
 
 test('a client given endpoints of two clusters fails with WRONG_CLUSTER, names both, and writes to neither', async () => {
   const [firstCluster, secondCluster] = [
-    await TestCluster.start({ members: 1 }),
-    await TestCluster.start({ members: 1 }),
+    await ProcessCluster.start({ members: 1 }),
+    await ProcessCluster.start({ members: 1 }),
   ];
   const mixedEndpoints = [...firstCluster.endpoints, ...secondCluster.endpoints];
   const mixedClient = createClient(mixedEndpoints);

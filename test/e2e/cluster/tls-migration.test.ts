@@ -10,12 +10,12 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { fetchDirectly } from '../../../src/cli/fetch-without-proxy.js';
 import { loadSecureContext } from '../../../src/client/core/secure-context.js';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
-import { errorWith } from '../../support/errors.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { Processes } from '../../support/processes.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { WriteLoad } from '../../support/load/write-load.js';
+import { Processes } from '../../support/system/processes.js';
 
 const MEMBERS = ['r1', 'r2', 'r3'];
 const START_MS = 60_000;
@@ -28,7 +28,7 @@ test('migrating a running cluster to TLS by rolling restarts (modes accept, pref
   await processes.run('cert', 'init', '--dir', certDir);
   for (const name of MEMBERS) await processes.run('cert', 'member', name, '--dir', certDir);
 
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { endpoints } = cluster;
   const restartWithTlsMode = async (mode: string) => {
     for (const name of MEMBERS) {

@@ -3,14 +3,14 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { TYPE_URLS } from '../../../src/protocols/xds/schema.js';
-import { connect } from '../../support/client.js';
-import { TestCluster } from '../../support/cluster.js';
-import { Processes } from '../../support/processes.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { Processes } from '../../support/system/processes.js';
 
 test('after a restore, a client gets no instances of the backup, and then those that register', async () => {
-  const cluster = await TestCluster.start({ members: 1, xds: true });
+  const cluster = await ProcessCluster.start({ members: 1, xds: true });
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = cluster.endpoints;

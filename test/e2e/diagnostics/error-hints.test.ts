@@ -9,19 +9,19 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { acceptsConnections } from '../../../src/cli/commands/register/arguments.js';
 import { CAUSES } from '../../../src/cli/errors.js';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import {
   CertificateDir,
   type CertKeyPair,
   issueClientCertificate,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { freePorts } from '../../support/ports.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes, type ProcessResult } from '../../support/processes.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
+} from '../../support/security/credentials.js';
+import { Processes, type ProcessResult } from '../../support/system/processes.js';
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -32,9 +32,9 @@ interface CertificateOptions {
 }
 
 /** A cluster without TLS and without access enforcement. */
-let plaintextCluster: TestCluster;
+let plaintextCluster: ProcessCluster;
 /** A cluster with TLS. */
-let tlsCluster: TestCluster;
+let tlsCluster: ProcessCluster;
 let authority: CertKeyPair;
 const cleanups: (() => Promise<void>)[] = [];
 const files = new CertificateDir();
@@ -45,8 +45,8 @@ beforeAll(async () => {
   authority = await mintAuthority('demo', 1);
   await writeMemberCertificate(files);
   const flags = ['--cluster', 'demo', '--tls-dir', files.path];
-  plaintextCluster = await TestCluster.start({ members: 1, onEnd });
-  tlsCluster = await TestCluster.start({ members: 1, flags, onEnd });
+  plaintextCluster = await ProcessCluster.start({ members: 1, onEnd });
+  tlsCluster = await ProcessCluster.start({ members: 1, flags, onEnd });
 }, TIMEOUT_MS);
 
 afterAll(async () => {
@@ -55,7 +55,7 @@ afterAll(async () => {
   files[Symbol.dispose]();
 });
 
-const runAgainst = ({ endpoints }: TestCluster, ...args: string[]): Promise<ProcessResult> =>
+const runAgainst = ({ endpoints }: ProcessCluster, ...args: string[]): Promise<ProcessResult> =>
   processes.run('--endpoints', endpoints.join(), ...args);
 const runWithCa = (...args: string[]): Promise<ProcessResult> =>
   runAgainst(tlsCluster, '--ca', join(files.path, 'ca.crt'), ...args);
@@ -72,7 +72,7 @@ async function runAgainstMemberWith({
   const expiresAt = Date.now() + (validForMs ?? 0);
   await writeMemberCertificate(certDir, { hosts, days: (validForMs ?? DAY_MS) / DAY_MS });
   const flags = ['--cluster', 'demo', '--tls-dir', certDir.path];
-  const cluster = await TestCluster.create({ members: 1, flags });
+  const cluster = await ProcessCluster.create({ members: 1, flags });
   cluster.start('r1');
   await untilListening(cluster.endpoints[0]!);
   await sleep(expiresAt - Date.now());

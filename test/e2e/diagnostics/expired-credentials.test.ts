@@ -6,15 +6,15 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   CertificateDir,
   issueClientCertificate,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+} from '../../support/security/credentials.js';
+import { Processes } from '../../support/system/processes.js';
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -24,7 +24,7 @@ const VALIDITY_MS = 12_000;
 const files = new CertificateDir();
 const processes = new Processes();
 const caFlags = ['--ca', join(files.path, 'ca.crt')];
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 let certify: () => Promise<readonly string[]>;
 
@@ -42,7 +42,7 @@ beforeAll(async () => {
   };
   const flags = ['--cluster', 'demo', '--tls-dir', files.path];
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
-  cluster = await TestCluster.start({ members: 1, flags, onEnd });
+  cluster = await ProcessCluster.start({ members: 1, flags, onEnd });
   processes.endpoints = cluster.endpoints;
 }, TIMEOUT_MS);
 

@@ -7,10 +7,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { MAIN } from '../../support/cluster.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/assertions/process-output.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;

@@ -1,16 +1,20 @@
 /** Tests that a real member reports overload in its log, its metrics and `rollcall doctor`. */
 import { expect, onTestFinished, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { OVERLOADABLE, overloadMember } from '../../support/overload.js';
-import { Processes } from '../../support/processes.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { OVERLOADABLE, overloadMember } from '../../support/fault-injection/overload.js';
+import { Processes } from '../../support/system/processes.js';
 
 /** This timeout only detects hangs. */
 const TIMEOUT_MS = 120_000;
 
 test('an overloaded member reports the overload and the postponed expiry, and then recovers', async () => {
   // A single member stays the leader however slow the machine is.
-  const cluster = await TestCluster.start({ members: 1, logLevel: 'info', launch: OVERLOADABLE });
+  const cluster = await ProcessCluster.start({
+    members: 1,
+    logLevel: 'info',
+    launch: OVERLOADABLE,
+  });
   const member = cluster.member('r1');
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;

@@ -10,15 +10,15 @@ import { inspect } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
-import { Processes } from '../../support/processes.js';
+import { findLeaks } from '../../support/assertions/secret-search.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   auth,
   create,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
-import { findLeaks } from '../../support/secret-search.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
+import { Processes } from '../../support/system/processes.js';
 
 const JOIN_SECRET = 'join-secret-6f1c29d47be0a853';
 const PASSWORD = 'swordfish-5d20c1f7';
@@ -30,7 +30,7 @@ const secrets = new Map<string, string | Uint8Array>();
 /** All captured output, keyed by where it was written. */
 const outputs = new Map<string, string | Uint8Array>();
 let dir: string;
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let issuer: TestIssuer;
 let closeCluster: () => Promise<void>;
 
@@ -70,7 +70,7 @@ beforeAll(async () => {
     '--join-secret-file',
     tempPath('join'),
   ];
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     members: 2,
     zookeeper: true,
     logLevel: 'trace',

@@ -10,11 +10,15 @@ import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type ClusterTruth, findFalseSentences } from '../../support/cli-output-oracle.js';
-import { MAIN } from '../../support/cluster.js';
-import { missingCpuCgroups } from '../../support/cpu-quota.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { type ClusterTruth, findFalseSentences } from '../../support/cli/output-oracle.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { missingCpuCgroups } from '../../support/fault-injection/cpu-quota.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const ROUNDS = Number(process.env.ROLLCALL_ROUNDS ?? 1);
 const MEMBERS = { r1: '10.80.0.1', r2: '10.80.0.2', r3: '10.80.0.3' } as const;

@@ -7,17 +7,17 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { newerBuildPatches } from '../../support/patched-build.js';
-import { freePorts } from '../../support/ports.js';
 import {
   exitMessage,
   logEvents,
   MEMBER_NAME,
   normalizeOutput,
-} from '../../support/process-output.js';
-import { Process, type ProcessResult } from '../../support/processes.js';
+} from '../../support/assertions/process-output.js';
+import { newerBuildPatches } from '../../support/clusters/patched-build.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { Process, type ProcessResult } from '../../support/system/processes.js';
 
 const ENVIRONMENT = { ...process.env, NO_COLOR: '1' };
 
@@ -30,14 +30,14 @@ function run(...args: string[]): Process {
   return child;
 }
 
-const runStatus = (cluster: TestCluster): Promise<ProcessResult> =>
+const runStatus = (cluster: ProcessCluster): Promise<ProcessResult> =>
   run('status', '--endpoints', cluster.endpoints.join()).ended;
 
 const quorumLine = ({ out }: ProcessResult): string =>
   normalizeOutput(out.split('\n')[0], { member: MEMBER_NAME });
 
 async function createServeFlags(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   name: string,
   data: string,
   peerPort?: number,
@@ -59,7 +59,7 @@ async function createServeFlags(
 }
 
 test("a member refuses to start on a copy of another member's data directory, and the original keeps serving", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const copy = join(cluster.dir, 'copy');
   cpSync(cluster.member('r1').dataDir, copy, {
     recursive: true,
@@ -82,7 +82,7 @@ test("a member refuses to start on a copy of another member's data directory, an
 });
 
 test('a member rejoins the quorum after its peer address changes', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const healthyStatus = await runStatus(cluster);
   expect(quorumLine(healthyStatus)).toMatchInlineSnapshot(
     `"quorum      yes, 3 of 3 members follow <member>"`,
@@ -100,7 +100,7 @@ test('a member rejoins the quorum after its peer address changes', async () => {
 
 test('a member with an outdated build exits, its log and status explain why, and no data is lost', async () => {
   const next = MAX_SUPPORTED_VERSION + 1;
-  const cluster = await TestCluster.start({ launch: { changes: newerBuildPatches() } });
+  const cluster = await ProcessCluster.start({ launch: { changes: newerBuildPatches() } });
   expect((await runStatus(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
   await cluster.stop('r3');
   const put = ['tree', 'create', '/kept', 'value', '--endpoints', cluster.endpoints.join()];
@@ -136,7 +136,7 @@ test('a member with an outdated build exits, its log and status explain why, and
 });
 
 test('a member restarted on an older copy of its data directory stops serving until it has resynchronized with the cluster', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { dataDir } = cluster.member('r3');
   const copy = join(cluster.dir, 'copy');
   const createNode = async (path: string) => {

@@ -7,12 +7,12 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import type { TestClusterOptions } from '../../support/cluster.js';
+import type { TestClusterOptions } from '../../support/clusters/processes.js';
 import { isSecured } from '../../support/docs/cluster.js';
 import { DocsShell, findBlock, findShellBlock } from '../../support/docs/shell.js';
-import { hasCommand } from '../../support/languages.js';
-import { freePorts } from '../../support/ports.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { hasCommand } from '../../support/system/languages.js';
 
 const WEB = 'service:web';
 const SERVER = "require('node:http').createServer((_, r) => r.end('hi')).listen(process.env.PORT);";

@@ -10,11 +10,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { AddressOwners } from '../../support/address-owners.js';
-import { MAIN } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { AddressOwners } from '../../support/network/address-owners.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const HOLD_IP = fileURLToPath(new URL('../../../cluster/address/hold-ip.sh', import.meta.url));
 const POLLING_CLIENT = fileURLToPath(

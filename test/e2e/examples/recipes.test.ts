@@ -4,7 +4,7 @@
  */
 import { expect, test, vi } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { runExample } from '../../support/example.js';
+import { runExample } from '../../support/system/example.js';
 
 const EXAMPLES = ['cached-values', 'shard-map', 'jobs', 'hot-keys'];
 

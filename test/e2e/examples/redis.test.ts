@@ -4,8 +4,8 @@
  */
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { runExample } from '../../support/example.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { runExample } from '../../support/system/example.js';
 
 const missingTools = ['redis-server', 'setpriv']
   .filter((tool) => spawnSync(tool, ['--version']).error !== undefined)

@@ -3,7 +3,7 @@
  * load, and no request may be lost.
  */
 import { expect, test } from 'vitest';
-import { runExample } from '../../support/example.js';
+import { runExample } from '../../support/system/example.js';
 
 const SMALL_RUN_ARGS = ['--servers', '3', '--seconds', '3', '--rate', '100'];
 

@@ -7,11 +7,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { MAIN } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const REGISTER_PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers.mjs', import.meta.url),

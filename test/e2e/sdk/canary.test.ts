@@ -5,7 +5,8 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Discovery } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   formatSeconds,
   isFullLength,
@@ -15,9 +16,8 @@ import {
   scaled,
   summarizeDurations,
   until,
-} from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { Process } from '../../support/processes.js';
+} from '../../support/fault-injection/drill.js';
+import { Process } from '../../support/system/processes.js';
 
 const CALLERS = 4;
 const CALLS_PER_SECOND = 1_000;
@@ -108,7 +108,7 @@ async function runCanaryRollout(
 test(
   'a canary that fails one call in twenty is rolled back within 25 s, after at most 20 users see a failure',
   async () => {
-    const endpoints = (await TestCluster.start()).endpoints.join();
+    const endpoints = (await ProcessCluster.start()).endpoints.join();
     for (const percent of isFullLength ? [1, 5] : [5]) {
       const outcomes: Outcome[] = [];
       for (let run = 0; run < RUNS; run++) {

@@ -13,8 +13,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
-import { connect } from '../../support/client.js';
-import { TestCluster } from '../../support/cluster.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   type Endpoint,
   type Listeners,
@@ -24,15 +24,15 @@ import {
   templateOf,
   type View,
 } from '../../support/conformance/readers.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
 import {
   FLEET_PROGRAM,
   type FleetInstance,
   type FleetPlan,
   waitForFirstLine,
-} from '../../support/fleet.js';
-import { Program } from '../../support/hosts.js';
-import { Processes } from '../../support/processes.js';
+} from '../../support/load/fleet.js';
+import { Program } from '../../support/network/hosts.js';
+import { Processes } from '../../support/system/processes.js';
 
 const GRACE_MS = 1_000;
 const TIMEOUT_MS = 4_000;
@@ -66,7 +66,7 @@ const programs: Program[] = [];
 
 beforeAll(async () => {
   const adapters = { consul: true, eureka: true, dns: true, xds: true, zookeeper: true };
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     ...adapters,
     onEnd: (close) => (closeCluster = close),
   });

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { type NamedServer, startServer } from '../../support/integrations/grpc/support.js';
 import { HttpFixture } from '../../support/integrations/http/support.js';
 

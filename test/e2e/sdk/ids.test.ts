@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, scaled, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, scaled, until } from '../../support/fault-injection/drill.js';
 
 const programPath = (name: string) =>
   fileURLToPath(new URL(`../../support/programs/${name}.mjs`, import.meta.url));
@@ -101,7 +101,7 @@ test('100 ID generators produce no duplicate despite kills, pauses and a clock t
   timeout: 5 * TIMEOUT_MS,
 }, async () => {
   const env = { NODE_OPTIONS: `--import=${programPath('clock-set-back')}` };
-  const cluster = await TestCluster.start({ members: 1, launch: { env } });
+  const cluster = await ProcessCluster.start({ members: 1, launch: { env } });
   const generators = new GeneratorPool(cluster.endpoints);
   onTestFinished(() => generators.close());
   let round = 0;

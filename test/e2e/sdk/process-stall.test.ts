@@ -5,11 +5,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { stallAtPing } from '../../support/stall-at-ping.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { stallAtPing } from '../../support/fault-injection/stall-at-ping.js';
 
 test('a client keeps its connection and session after its own process stalls during a keepalive ping', async () => {
-  const cluster = await TestCluster.start({ members: 1 });
+  const cluster = await ProcessCluster.start({ members: 1 });
   const warnings: string[] = [];
   const ignore = () => undefined;
   const warn = (_: object, text: string) => void warnings.push(text);

@@ -8,15 +8,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   printProgress,
   recordMeasurement,
   scaled,
   summarizeDurations,
   until,
-} from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-instances.js';
+} from '../../support/fault-injection/drill.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
 
 const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);
@@ -26,7 +26,7 @@ const OUTAGE_MS = 2 * SESSION_MS;
 const TEST_MS = ROUNDS * 90_000;
 
 /** Starts an outage and returns a function that ends it. */
-type Outage = (cluster: TestCluster, round: number) => Promise<() => void>;
+type Outage = (cluster: ProcessCluster, round: number) => Promise<() => void>;
 
 /**
  * Causes a quorum loss. Successive rounds alternate between SIGSTOP and SIGKILL, and between
@@ -49,7 +49,7 @@ const killAll: Outage = (cluster) =>
     cluster.members.map(({ name }) => name),
   );
 
-async function kill(cluster: TestCluster, names: readonly string[]): Promise<() => void> {
+async function kill(cluster: ProcessCluster, names: readonly string[]): Promise<() => void> {
   await Promise.all(names.map((name) => cluster.kill(name)));
   return () => {
     for (const name of names) cluster.start(name);
@@ -63,7 +63,7 @@ async function listSessions(client: Client): Promise<number[]> {
 }
 
 async function runDrill(name: string, outage: Outage): Promise<void> {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { endpoints } = cluster;
   const client = connect(endpoints);
   onTestFinished(() => client.close());

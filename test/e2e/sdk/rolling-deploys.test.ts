@@ -4,8 +4,8 @@
  */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { recordMeasurement, scaled } from '../../support/drill.js';
-import { runExample } from '../../support/example.js';
+import { recordMeasurement, scaled } from '../../support/fault-injection/drill.js';
+import { runExample } from '../../support/system/example.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/closed-by-author.mjs', import.meta.url),

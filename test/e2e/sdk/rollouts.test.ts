@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, type Discovery } from '../../../src/client/index.js';
 import { createFetch } from '../../../src/integrations/http/dispatcher.js';
-import { TestCluster } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { Process } from '../../support/processes.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement } from '../../support/fault-injection/drill.js';
+import { Process } from '../../support/system/processes.js';
 
 const REQUESTS_PER_SECOND = 50;
 
@@ -93,7 +93,7 @@ async function rollOut(
 test('versions that respond with 500, 404 or slowly are rolled back, and a correct one is promoted', {
   timeout: 240_000,
 }, async () => {
-  const endpoints = (await TestCluster.start()).endpoints.join();
+  const endpoints = (await ProcessCluster.start()).endpoints.join();
   const cases = Object.keys(CALLERS).flatMap((caller) =>
     VERSIONS.map((version) => ({ ...version, caller, service: `${caller}-${version.name}` })),
   );

@@ -13,8 +13,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, scaled, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, scaled, until } from '../../support/fault-injection/drill.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/caller.mjs', import.meta.url));
 const SERVERS = 5;
@@ -100,7 +100,7 @@ async function startServers(endpoints: readonly string[]): Promise<string[]> {
 }
 
 test('callers keep working from the disk cache while the cluster is down, and their instance list stays stable when the cluster returns', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const allIds = String(await startServers(cluster.endpoints));
   const cacheDir = join(cluster.dir, 'saved');
   const args = [cluster.endpoints.join(), 'web', cacheDir, String(CONCURRENCY)];
@@ -144,7 +144,7 @@ test('callers keep working from the disk cache while the cluster is down, and th
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
 test('servers that all died during a cluster outage stay discoverable, flagged as suspect, until an operator removes them', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const servers = connect(cluster.endpoints);
   const options = { sessionTimeoutMs: SHORT_SESSION_MS };
   for (let port = 1; port <= SERVERS; port++) await servers.register('web', { port }, options);

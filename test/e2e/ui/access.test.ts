@@ -5,13 +5,13 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 
 /** Turns on access enforcement with the owner token from the member's data directory. */
-async function enforceAccess(cluster: TestCluster): Promise<void> {
+async function enforceAccess(cluster: ProcessCluster): Promise<void> {
   const endpointFlags = ['--endpoints', cluster.endpoints.join(',')];
   const ownerTokenFlags = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
   const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
@@ -93,7 +93,7 @@ test("signing out of one cluster's UI does not sign out of another cluster on th
   const first = await open('overview').then(({ page }) => page);
   const pages = [first, await first.context().newPage()];
   for (const page of pages) {
-    const cluster = await TestCluster.start({ members: 1 });
+    const cluster = await ProcessCluster.start({ members: 1 });
     const endpointFlags = ['--endpoints', cluster.endpoints.join(',')];
     const createTokenArgs = ['access', 'token', 'create', 'ann', '--role', 'admin'];
     const token = (await processes.run(...endpointFlags, ...createTokenArgs)).out.trim();

@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import {
   findAccessibilityViolations,
   HOST,
@@ -14,8 +15,7 @@ import {
   missingBrowser,
   NARROW_VIEWPORT,
   openTab,
-} from '../../support/browser.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+} from '../../support/ui/browser.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
 
 const UI_DIST_DIR = fileURLToPath(new URL('../../../dist/ui', import.meta.url));

@@ -4,15 +4,15 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { toRolloutFields } from '../../../src/catalog/rollout.js';
 import { connect } from '../../../src/client/index.js';
+import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import {
   findAccessibilityViolations,
   HOST,
   measureHorizontalOverflow,
   NARROW_VIEWPORT,
-} from '../../support/browser.js';
-import { INITIAL_ROLLOUT } from '../../support/rollouts.js';
+} from '../../support/ui/browser.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
 
 const UI_DIST_DIR = fileURLToPath(new URL('../../../dist/ui', import.meta.url));
 const uiFixture = useUiFixture();

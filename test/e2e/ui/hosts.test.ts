@@ -8,8 +8,8 @@ import {
   measureHorizontalOverflow,
   NARROW_VIEWPORT,
   WIDE_VIEWPORT,
-} from '../../support/browser.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
+} from '../../support/ui/browser.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 

@@ -4,9 +4,9 @@
  */
 import { expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { MAIN } from '../../support/cluster.js';
-import { freePorts } from '../../support/ports.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { freePorts } from '../../support/network/ports.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 const SLOW_TEST_MS = 90_000;

@@ -6,8 +6,8 @@ import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { launchBrowser, openTab } from '../../support/browser.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
+import { launchBrowser, openTab } from '../../support/ui/browser.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 

@@ -6,7 +6,10 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { parseRollout, rolloutLockPath } from '../../../src/catalog/rollout.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { startRollout, updateRollout } from '../../../src/cli/rollout/rollout-controller.js';
+import {
+  startRollout,
+  updateRollout,
+} from '../../../src/cli/commands/rollout/rollout-controller.js';
 import { readSettings } from '../../../src/cli/service-settings.js';
 import { connect } from '../../../src/client/index.js';
 import {
@@ -14,8 +17,8 @@ import {
   measureHorizontalOverflow,
   NARROW_VIEWPORT,
   WIDE_VIEWPORT,
-} from '../../support/browser.js';
-import { useUiFixture } from '../../support/ui-fixture.js';
+} from '../../support/ui/browser.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 

@@ -4,7 +4,7 @@
  */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { useUiFixture } from '../../support/ui-fixture.js';
+import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 

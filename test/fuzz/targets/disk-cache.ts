@@ -11,7 +11,7 @@ import {
 } from '../../../src/client/discovery/disk-cache.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 import { roundTrip, type Target } from '../target.js';
 
 const SUBJECT = { service: 's', filter: { zone: 'z' } };

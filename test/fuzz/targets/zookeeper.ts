@@ -9,12 +9,16 @@ import {
   decodeConnect,
   decodeRequest,
 } from '../../../src/protocols/zookeeper/jute/request-decoder.js';
-import { encodeConnectRequest, encodeRequest, frame } from '../../support/jute.js';
 import {
   CLIENTS,
   readCapture,
   readCapturedRequests,
 } from '../../support/protocols/zookeeper/jute/captures.js';
+import {
+  encodeConnectRequest,
+  encodeRequest,
+  frame,
+} from '../../support/protocols/zookeeper/jute.js';
 import { roundTrip, type Target } from '../target.js';
 
 const BYTES_MAX = 512;

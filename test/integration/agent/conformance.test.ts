@@ -8,7 +8,7 @@ import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll } from 'vitest';
-import { startAgentApis } from '../../support/agent-apis.js';
+import { startAgentApis } from '../../support/agent/apis.js';
 import { describeMatrix } from '../../support/conformance/matrix.js';
 import {
   AGENT_API_READERS,

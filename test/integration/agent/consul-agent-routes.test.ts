@@ -10,9 +10,9 @@ import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
 import { loadConfig } from '../../../src/agent/config/load-config.js';
 import type { AgentSettings } from '../../../src/agent/context.js';
 import { TestRegistry } from '../../support/agent/registry.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
-import { startTestCluster } from '../../support/test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const WEB = { Name: 'web', Port: 80, Check: { TTL: '1h' } };
 const FILES = {

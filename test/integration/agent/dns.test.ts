@@ -9,10 +9,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { startDns } from '../../../src/agent/apis/dns.js';
 import type { Client } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { startAgentApis } from '../../support/agent-apis.js';
-import { errorWith } from '../../support/errors.js';
+import { startAgentApis } from '../../support/agent/apis.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import { buildQuery, createDnsClient } from '../../support/protocols/dns/query.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 type Agent = Awaited<ReturnType<typeof startAgentApis>>;
 

@@ -14,8 +14,8 @@ import {
   serveHttp,
   startProxyFixture,
 } from '../../support/agent/proxy.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 
 const PRIMARY = { role: 'primary' };
 let fixture: ProxyFixture;

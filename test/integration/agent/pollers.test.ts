@@ -7,11 +7,11 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { DRAIN_WAIT_MS_MAX } from '../../../src/server/limits.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { startAgentCatalog } from '../../support/agent-catalog.js';
-import { connect } from '../../support/client.js';
+import { startAgentCatalog } from '../../support/agent/catalog.js';
+import { connect } from '../../support/client/connect.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 interface Addresses {
   readonly consul: string;

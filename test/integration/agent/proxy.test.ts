@@ -20,9 +20,9 @@ import {
   serveHttp,
   startProxyFixture,
 } from '../../support/agent/proxy.js';
-import { createAuthority } from '../../support/certificates.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { createAuthority } from '../../support/security/certificates.js';
 
 let fixture: ProxyFixture;
 beforeEach(async () => {

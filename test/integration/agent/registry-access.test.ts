@@ -12,9 +12,9 @@ import {
   TestRegistry,
   ttlCheck,
 } from '../../support/agent/registry.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const PASSING = { status: 'passing', output: '' } as const;
 

@@ -17,9 +17,9 @@ import {
   TestRegistry,
   ttlCheck,
 } from '../../support/agent/registry.js';
-import { errorWith, mentioning } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { errorWith, mentioning } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const WEB = { service: 'web', id: 'a' };
 const BEAT = { ...WEB, checkId: 'beat' };

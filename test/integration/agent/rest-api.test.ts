@@ -6,12 +6,12 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { startHttpApi } from '../../../src/agent/apis/http.js';
 import type { Client } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { startAgentApis } from '../../support/agent-apis.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
+import { startAgentApis } from '../../support/agent/apis.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { EventStream } from '../../support/protocols/http/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 type Agent = Awaited<ReturnType<typeof startAgentApis>>;
 

@@ -8,10 +8,10 @@ import { Agent } from '../../../src/agent/agent.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Client } from '../../../src/client/index.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
 import { eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const POLL = { timeout: WAIT_TIMEOUT_MS, interval: 20 };
 const CATALOG_PATHS = [

@@ -9,7 +9,7 @@ import type {
   StoredSession,
 } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const TIMING = { sessionTimeoutMs: 30_000, graceMs: 0 };
 const DB = { id: 'db', kind: 'tcp', status: 'passing' } as const;

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { startAgentApis } from '../../support/agent-apis.js';
+import { startAgentApis } from '../../support/agent/apis.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
 import { LrsClient } from '../../support/protocols/xds/lrs-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 20 });
 

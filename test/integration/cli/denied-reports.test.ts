@@ -3,10 +3,10 @@
  * `report` permission.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { startRollout } from '../../../src/cli/rollout/rollout-controller.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 test('`rollout status` and `calls` name the missing permission when reports from a read-only caller are denied', async () => {
   await using cluster = await startTestCluster();

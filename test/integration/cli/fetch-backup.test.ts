@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { fetchBackup } from '../../../src/cli/backup/save.js';
+import { fetchBackup } from '../../../src/cli/commands/backup/save.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
 test('fetchBackup fails over to the next member when the first one hangs', async () => {

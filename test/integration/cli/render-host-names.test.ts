@@ -8,7 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { runRenderLoop } from '../../../src/cli/commands/render/render-loop.js';
 import { parseTemplate } from '../../../src/cli/commands/render/template.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 test('an instance is reported once, and rendered when its host name begins to resolve', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));

@@ -5,15 +5,15 @@
  */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { describeUndriven } from '../../../src/cli/commands/rollout.js';
-import { createProgram } from '../../../src/cli/program.js';
+import { describeUndriven } from '../../../src/cli/commands/rollout/command.js';
 import {
   driveRollout,
   rollBackWith,
   startRollout,
   transitionTo,
   updateRollout,
-} from '../../../src/cli/rollout/rollout-controller.js';
+} from '../../../src/cli/commands/rollout/rollout-controller.js';
+import { createProgram } from '../../../src/cli/program.js';
 import {
   changeSplit,
   readServiceSnapshot,
@@ -24,7 +24,7 @@ import { SPLIT_FIELD_NAMES } from '../../../src/codec/balancing-fields.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { redact } from '../../support/redact.js';
+import { redact } from '../../support/assertions/redact.js';
 
 let cluster: TestCluster;
 let client: Client;

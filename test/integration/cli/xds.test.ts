@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi 
 import { UsageError } from '../../../src/cli/errors.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 async function run(...args: string[]) {
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { plaintextSecurity } from '../../../src/client/core/channel-security.js';
 import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const NOOP_HANDLERS = {
   onFrame: () => undefined,

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { collectGarbage } from '../../support/garbage-collection.js';
+import { collectGarbage } from '../../support/runner/garbage-collection.js';
 
 test('the shared connection does not retain the async context of the request that opened it', async () => {
   await using cluster = await startTestCluster({ members: 1 });

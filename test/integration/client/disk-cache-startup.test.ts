@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import { CACHE_KEY, createCacheDir } from '../../support/client/disk-cache-setup.js';
-import { until } from '../../support/drill.js';
-import { errorWith } from '../../support/errors.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 /** An address where nothing listens. */
 const UNREACHABLE_ENDPOINT = '127.0.0.1:1';

@@ -8,7 +8,7 @@ import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import { errorDetail } from '../../support/client/fake-messages.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 describe('during failover to another member', () => {
   test('after failover the client restarts its watches before it resends pending reads', async () => {

@@ -2,9 +2,9 @@
 import { chownSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
+import { mentioning } from '../../support/assertions/errors.js';
 import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-file.js';
-import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 test('an endpoints file owned by another user is ignored, even through a symlink', (context) => {
   skipIfMissing(

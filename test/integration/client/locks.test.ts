@@ -9,14 +9,14 @@ import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import {
   createRecipeDeps,
   listWaiters,
   SHORT_SESSION_TIMEOUT_MS,
   waitForWaiterCount,
 } from '../../support/client/recipes-setup.js';
-import { errorWith } from '../../support/errors.js';
-import { FaultProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 
 let cluster: TestCluster;
 let pathCount = 0;

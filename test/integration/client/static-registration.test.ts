@@ -4,7 +4,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const STATIC = { id: 'fixed', static: true, address: '10.0.0.1' };
 

@@ -10,8 +10,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Client, Session } from '../../../src/client/types.js';
-import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
 /** Clock skew, in seconds, that members tolerate when they check token expiry. */
 const LEEWAY_S = 30;

@@ -10,9 +10,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { createAccessApi } from '../../../src/client/admin/admin.js';
 import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let harness: Harness;
 let admin: Client;

@@ -4,9 +4,9 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { errorWith } from '../../support/errors.js';
-import { freePorts } from '../../support/ports.js';
-import { redact } from '../../support/redact.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
+import { freePorts } from '../../support/network/ports.js';
 
 const SHORT_TIMEOUT = { timeoutMs: 400 };
 

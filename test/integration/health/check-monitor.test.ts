@@ -10,8 +10,8 @@ import { RollcallError } from '../../../src/model/errors.js';
 import type { CheckReport } from '../../../src/model/health-check.js';
 import type { InstanceState } from '../../../src/model/instance.js';
 import type { PeriodicCheck } from '../../../src/model/periodic-check.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { startHttpServer, startUnresponsiveServer } from '../../support/cli/check/servers.js';
-import { mentioning } from '../../support/errors.js';
 
 /** Fake registration that records the state that each write gives a started instance. */
 class FakeRegistration implements CheckSink {

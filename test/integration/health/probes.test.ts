@@ -16,13 +16,13 @@ import {
   PROBE_OUTPUT_BYTES_MAX,
   PROBE_REDIRECTS_MAX,
 } from '../../../src/health/limits.js';
-import { createMemberPolicy, type Lookup } from '../../../src/health/member/member-policy.js';
 import { DEFAULT_PROBE_SETTINGS, type HttpTarget } from '../../../src/health/probe-target.js';
 import { createProbe } from '../../../src/health/probes/probe.js';
 import type { ProbePolicy } from '../../../src/health/probes/probe-policy.js';
 import type { ProbeTarget } from '../../../src/model/health-check.js';
 import { healthService } from '../../../src/rpc/health-service.js';
-import { createAuthority } from '../../support/certificates.js';
+import { createMemberPolicy, type Lookup } from '../../../src/server/probes/member-policy.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   findClosedPort,
   listen,
@@ -30,7 +30,7 @@ import {
   startHttpServer,
   startUnresponsiveServer,
 } from '../../support/cli/check/servers.js';
-import { mentioning } from '../../support/errors.js';
+import { createAuthority } from '../../support/security/certificates.js';
 
 const HOST = '127.0.0.1';
 const TIMED_OUT = { status: 'critical', output: 'no response within 100ms', timedOut: true };

@@ -10,14 +10,14 @@ import { connect } from '../../../src/client/index.js';
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import {
   createCaller,
   GRPC_JS_VERSIONS,
   startServer,
 } from '../../support/integrations/grpc/support.js';
 import * as http from '../../support/integrations/http/support.js';
-import { FaultProxy } from '../../support/proxy.js';
 
 const NAMES = ['a', 'b', 'c'];
 const CONFIGS = { rollcall: {}, round_robin: { loadBalancingConfig: [{ round_robin: {} }] } };

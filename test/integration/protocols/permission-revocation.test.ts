@@ -5,14 +5,14 @@
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { until } from '../../support/fault-injection/drill.js';
 import {
   auth,
   create,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const EPHEMERAL = 1;
 const SERVER_ADDRESS = { address: '10.0.0.1', port: 80 };

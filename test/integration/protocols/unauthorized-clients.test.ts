@@ -12,7 +12,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { createProtocolContext } from '../../support/protocols/fake-member.js';
 import { callOn, eventually, Harness } from '../../support/protocols/grpc/harness.js';
 

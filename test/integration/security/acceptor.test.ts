@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { TlsAcceptor, type TlsAcceptorOptions } from '../../../src/security/tls/acceptor.js';
-import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 
 const failures: string[] = [];

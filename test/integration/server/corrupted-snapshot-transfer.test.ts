@@ -5,7 +5,7 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
-import { FaultProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import {
   countLogged,
   getCore,

@@ -16,8 +16,8 @@ import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Delivery, Request } from '../../../src/server/member-api.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 import { create, register, remove, secretHash, set } from '../../support/state/driver.js';
 import { registerManaged } from '../../support/state/managed-instances.js';
 

@@ -5,7 +5,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
-import { freePorts } from '../../support/ports.js';
+import { freePorts } from '../../support/network/ports.js';
 import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
 test('two of three members form a quorum after one changes its address, and the third learns the address later', async () => {

@@ -15,9 +15,9 @@ import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js
 import { openStorage } from '../../../src/storage/open-storage.js';
 import type { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
-import { errorWith } from '../../support/errors.js';
-import { freePorts } from '../../support/ports.js';
-import { redact } from '../../support/redact.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
+import { freePorts } from '../../support/network/ports.js';
 import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
 import { createSecretAuthenticator, silentLogger } from '../../support/transport/support.js';
 

@@ -28,11 +28,11 @@ import { type MemberConfig, startMember } from '../../../src/server/main.js';
 import { readState } from '../../../src/server/replica/startup-recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { openStorage } from '../../../src/storage/open-storage.js';
-import { errorWith, mentioning } from '../../support/errors.js';
-import { redact } from '../../support/redact.js';
+import { errorWith, mentioning } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
 import {
-  type Cluster,
   getCore,
+  type InProcessCluster,
   startCluster,
   until,
   write,
@@ -40,7 +40,7 @@ import {
 import { storeMember } from '../../support/storage/stored-member.js';
 
 const cleanups: (() => Promise<unknown>)[] = [];
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let dir: string;
 
 const clock = { wallMs: () => Date.now() };

@@ -22,9 +22,9 @@ import type { LogBatch } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { CloseReason } from '../../../src/transport/link/frame.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { helloFrame, messageFrames, RawLink } from '../../support/transport/raw-link.js';
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 const UNKNOWN_MEMBER_ID = asMemberId('f'.repeat(16));

@@ -10,8 +10,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
 import { type MemberConfig, startMember } from '../../../src/server/main.js';
 import { openStorage } from '../../../src/storage/open-storage.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 

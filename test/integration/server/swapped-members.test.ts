@@ -5,7 +5,7 @@
  */
 import { onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
-import { freePorts } from '../../support/ports.js';
+import { freePorts } from '../../support/network/ports.js';
 import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
 const TIMEOUT_MS = 60_000;

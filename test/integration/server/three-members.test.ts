@@ -11,7 +11,7 @@ import { encodeBody } from '../../../src/codec/command.js';
 import type { Logger } from '../../../src/lib/environment.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Delivery } from '../../../src/server/member-api.js';
-import { freePorts } from '../../support/ports.js';
+import { freePorts } from '../../support/network/ports.js';
 
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 const cleanups: (() => Promise<unknown>)[] = [];

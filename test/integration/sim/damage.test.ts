@@ -14,7 +14,7 @@ import {
 } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
-import { redact } from '../../support/redact.js';
+import { redact } from '../../support/assertions/redact.js';
 
 const SEEDS = Number(process.env.SIM_DAMAGE_SEEDS ?? 6);
 /**

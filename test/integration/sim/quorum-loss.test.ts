@@ -12,7 +12,7 @@ import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
-import { Cluster } from '../../sim/cluster.js';
+import { SimulatedCluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
@@ -41,7 +41,7 @@ interface Outage {
 /** Returns the instances that were missing at some time, and the final state of each registration. */
 async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage) {
   const world = new World(outageMs);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...FAULT_FREE_CONFIG });
+  const cluster = new SimulatedCluster(world, { ...drawSwarm(world), ...FAULT_FREE_CONFIG });
   const net = clientNetOf(cluster);
   const advance = (ms: number) => world.run(ms, () => undefined);
   const findLeader = () => cluster.members.find(({ member }) => member?.core.raft.isReady);

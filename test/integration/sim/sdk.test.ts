@@ -13,7 +13,7 @@ import { STEP_CHECKS, TRUTH_TAP } from '../../sim/checkers/steps.js';
 import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import type { SdkProgram } from '../../sim/clients/sdk/program.js';
-import { Cluster } from '../../sim/cluster.js';
+import { SimulatedCluster } from '../../sim/cluster.js';
 import type { StepCheck } from '../../sim/interfaces.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
@@ -30,7 +30,7 @@ const FAULT_FREE_CONFIG = {
 
 class FaultFreeRun {
   readonly world: World;
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   readonly fleet: SdkFleet;
   readonly truth: ReturnType<typeof TRUTH_TAP>;
   readonly #stepChecks: readonly StepCheck[];
@@ -38,7 +38,10 @@ class FaultFreeRun {
 
   constructor(seed: number) {
     this.world = new World(seed);
-    this.cluster = new Cluster(this.world, { ...drawSwarm(this.world), ...FAULT_FREE_CONFIG });
+    this.cluster = new SimulatedCluster(this.world, {
+      ...drawSwarm(this.world),
+      ...FAULT_FREE_CONFIG,
+    });
     this.fleet = new SdkFleet(this.cluster);
     this.truth = TRUTH_TAP(this.cluster);
     this.#stepChecks = STEP_CHECKS.map((create) => create(this.cluster));

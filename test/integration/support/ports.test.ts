@@ -7,7 +7,7 @@ import { expect, test, vi } from 'vitest';
 /** Loads a fresh instance of the module, as another worker or test run would have. */
 function loadPorts() {
   vi.resetModules();
-  return import('../../support/ports.js');
+  return import('../../support/network/ports.js');
 }
 
 test('concurrent calls and concurrent test runs never get the same port', async () => {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
+import { createSeededRandom, FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 
 /** Starts an echo server behind a `FaultProxy` and returns the proxy. */
 async function startEcho(seed = 1) {

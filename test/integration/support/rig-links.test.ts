@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { RigLinks } from '../../support/rig-links.js';
-import { holdsPort } from '../../support/socket-owner.js';
+import { RigLinks } from '../../support/fault-injection/links.js';
+import { holdsPort } from '../../support/network/socket-owner.js';
 
 /**
  * Starts an echo server named "b" behind `RigLinks`, the fault-injecting proxy between test

@@ -9,7 +9,7 @@ import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { errorWith, mentioning } from '../../support/errors.js';
+import { errorWith, mentioning } from '../../support/assertions/errors.js';
 
 /** Startup must be fast enough for an application to start one cluster per test. */
 const START_MS_MAX = 1_000;

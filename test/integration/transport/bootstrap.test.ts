@@ -14,9 +14,9 @@ import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { memberId } from '../../support/contract/transport.js';
-import { mentioning } from '../../support/errors.js';
-import { FaultProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import { silentLogger } from '../../support/transport/support.js';
 
 /** One-way network delay. A response takes three such delays. */

@@ -19,9 +19,9 @@ import {
 } from '../../../src/transport/peer-auth.js';
 import { isOutdated } from '../../../src/transport/transport.js';
 import { CLUSTER, memberId, until } from '../../support/contract/transport.js';
-import { FaultProxy } from '../../support/proxy.js';
-import { helloFrame, RawLink } from '../../support/raw-link.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { helloFrame, RawLink } from '../../support/transport/raw-link.js';
 import {
   createSecretAuthenticator,
   startTransport,

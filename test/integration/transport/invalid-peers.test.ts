@@ -19,7 +19,7 @@ import {
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
-import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
+import { helloFrame, messageFrames, RawLink } from '../../support/transport/raw-link.js';
 import { silentLogger } from '../../support/transport/support.js';
 
 let transport: SocketTransport;

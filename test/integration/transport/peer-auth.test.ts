@@ -17,13 +17,13 @@ import {
   type PeerAuthenticator,
   proofsMatch,
 } from '../../../src/transport/peer-auth.js';
-import { createAuthority } from '../../support/certificates.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
 import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';
-import { issueClientCertificate } from '../../support/credentials.js';
-import { mentioning } from '../../support/errors.js';
-import { FaultProxy } from '../../support/proxy.js';
-import { helloFrame, RawLink } from '../../support/raw-link.js';
-import { redact } from '../../support/redact.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { createAuthority } from '../../support/security/certificates.js';
+import { issueClientCertificate } from '../../support/security/credentials.js';
+import { helloFrame, RawLink } from '../../support/transport/raw-link.js';
 import {
   createSecretAuthenticator,
   startTransport,

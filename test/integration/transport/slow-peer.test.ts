@@ -16,7 +16,7 @@ import {
   Recorder,
   until,
 } from '../../support/contract/transport.js';
-import { helloFrame, RawLink } from '../../support/raw-link.js';
+import { helloFrame, RawLink } from '../../support/transport/raw-link.js';
 import { silentLogger } from '../../support/transport/support.js';
 
 const A = memberId('a');

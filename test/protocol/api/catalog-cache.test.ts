@@ -11,7 +11,7 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { MemberApi, Sink } from '../../../src/server/member-api.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const READER = { identities: ['ip:127.0.0.1'] };

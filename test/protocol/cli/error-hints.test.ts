@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { CAUSES, describeFailure } from '../../../src/cli/errors.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { connect } from '../../support/client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { connect } from '../../support/client/connect.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const ENDPOINT = '127.0.0.1:8655';
 

@@ -4,11 +4,11 @@
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
+import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { startRollout } from '../../../src/cli/rollout/rollout-controller.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog } = services;

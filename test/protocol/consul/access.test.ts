@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CheckAllowlist } from '../../../src/health/allowlist.js';
 import { createConsulApi, startConsulServer } from '../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 

@@ -1,6 +1,6 @@
 /** Tests Consul's /v1/catalog/register and /v1/catalog/deregister. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;

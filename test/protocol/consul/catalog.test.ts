@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../support/client.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { ConsulHarness, type ConsulResponse } from '../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;

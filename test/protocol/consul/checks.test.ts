@@ -4,8 +4,8 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { CheckAllowlist } from '../../../src/health/allowlist.js';
-import { connect } from '../../support/client.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 

@@ -1,8 +1,8 @@
 /** Tests that an instance with several Consul checks is passing only while all of them pass. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 const time = new FastForwardClock();
 let consul: ConsulHarness;

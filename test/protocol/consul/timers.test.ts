@@ -1,8 +1,8 @@
 /** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { send, startMembers } from '../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 async function start() {
   const time = new FastForwardClock();

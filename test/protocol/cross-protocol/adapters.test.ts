@@ -8,8 +8,8 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { connect } from '../../support/client.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

@@ -5,7 +5,7 @@ import { createProgram } from '../../../src/cli/program.js';
 import { describeMatrix, idFromAddress, serviceNameFor } from '../../support/conformance/matrix.js';
 import { type Listeners, READERS } from '../../support/conformance/readers.js';
 import { SITUATIONS } from '../../support/conformance/situations.js';
-import { sampleRows } from '../../support/property-runs.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 
 /** Runs `rollcall url` in this process. Returns the ID of the instance that it prints, if any. */
 async function runUrlCommand(listeners: Listeners, service: string): Promise<string | undefined> {

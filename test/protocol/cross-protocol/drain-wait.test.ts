@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { NAMESPACE_HEADER } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const NAMESPACES = ['default', 'blue', 'green'];

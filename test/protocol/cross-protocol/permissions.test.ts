@@ -13,7 +13,6 @@ import type { Client } from '../../../src/client/index.js';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { sampleRows } from '../../support/property-runs.js';
 import { SDK_OPERATIONS } from '../../support/protocols/permissions/operations.js';
 import {
   EXPECTED_PERMISSIONS,
@@ -22,7 +21,8 @@ import {
 } from '../../support/protocols/permissions/table.js';
 import { ZOOKEEPER_OPERATIONS } from '../../support/protocols/permissions/zookeeper.js';
 import { auth, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const BUILT_IN_ROLES: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
 const TARGET = { address: '10.0.0.1', port: 80 };

@@ -15,8 +15,7 @@ import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { TOKEN_EXPIRED } from '../../../src/model/audit-records.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
-import { sampleRows } from '../../support/property-runs.js';
+import { connect } from '../../support/client/connect.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
 import { serve } from '../../support/protocols/consul/checks.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
@@ -25,6 +24,7 @@ import {
   create,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 
 const { Catalog } = services;
 const MAX_REMOVAL_MS = 5_000;

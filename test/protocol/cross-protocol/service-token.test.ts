@@ -10,8 +10,8 @@ import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { NO_AUTH, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   auth,

@@ -9,8 +9,8 @@ import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connect } from '../../support/client.js';
-import { until } from '../../support/drill.js';
+import { connect } from '../../support/client/connect.js';
+import { until } from '../../support/fault-injection/drill.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {

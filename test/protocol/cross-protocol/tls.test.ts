@@ -20,18 +20,18 @@ import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import type { TlsMode } from '../../../src/security/tls/acceptor.js';
-import { connect } from '../../support/client.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
+import { connect } from '../../support/client/connect.js';
+import { createProtocolContext } from '../../support/protocols/fake-member.js';
+import { callOn, Harness } from '../../support/protocols/grpc/harness.js';
+import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import {
   type CertKeyPair,
   issueClientCertificate,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { errorWith } from '../../support/errors.js';
-import { createProtocolContext } from '../../support/protocols/fake-member.js';
-import { callOn, Harness } from '../../support/protocols/grpc/harness.js';
-import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
-import { redact } from '../../support/redact.js';
+} from '../../support/security/credentials.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 
 let member: Harness;

@@ -7,9 +7,9 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
-import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
 const MARKER = 'written-after-the-wait';
 const TTL_MS = 30_000;

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

@@ -7,7 +7,7 @@ import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { buildQuery, createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { READ } from '../../../src/model/node.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
 
 async function fetchActions(eureka: EurekaApi, path = '/apps/delta'): Promise<string[]> {

@@ -6,7 +6,7 @@ import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

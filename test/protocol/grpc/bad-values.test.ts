@@ -6,11 +6,15 @@
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { bytesField as field, numberField as number, varint } from '../../support/protobuf.js';
 import {
   expectErrorCodes,
   useInvalidRequestSender,
 } from '../../support/protocols/grpc/invalid-requests.js';
+import {
+  bytesField as field,
+  numberField as number,
+  varint,
+} from '../../support/protocols/grpc/protobuf.js';
 
 const { Tree, Catalog, Sessions } = services;
 const sender = useInvalidRequestSender();

@@ -8,7 +8,7 @@ import { markAsSuspect } from '../../../src/codec/instance.js';
 import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { instanceNode } from '../../support/instance.js';
+import { instanceNode } from '../../support/builders/instance.js';
 import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 const { Catalog, Tree } = services;

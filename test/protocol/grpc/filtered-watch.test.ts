@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { StreamItem } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -8,8 +8,8 @@ import type { Client } from '../../../src/client/index.js';
 import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { errorWith } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let cluster: TestCluster;
 let client: Client;

@@ -6,9 +6,9 @@
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { redact } from '../../support/assertions/redact.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
-import { redact } from '../../support/redact.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
 let harness: Harness;
 let issuer: TestIssuer;

@@ -7,10 +7,10 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const ENDPOINT = { address: '10.0.0.1', port: 80 };
 

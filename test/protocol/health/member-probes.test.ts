@@ -5,10 +5,10 @@ import { ManagedInstances } from '../../../src/api/managed-instances.js';
 import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
 import { probeTtlMs } from '../../../src/health/probe-ttl.js';
 import type { Probe } from '../../../src/model/health-check.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { instance } from '../../support/builders/instance.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
-import { connect } from '../../support/client.js';
-import { mentioning } from '../../support/errors.js';
-import { instance } from '../../support/instance.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

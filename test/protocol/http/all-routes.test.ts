@@ -6,7 +6,7 @@ import { ROUTES } from '../../../src/protocols/http/routes/route-table.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { VIEW_NAMES } from '../../../src/protocols/http/ui/view-cache.js';
 import { NAMESPACE_HEADER } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 interface Target {

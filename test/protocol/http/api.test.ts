@@ -10,8 +10,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { until } from '../../support/fault-injection/drill.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -7,7 +7,7 @@ import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 

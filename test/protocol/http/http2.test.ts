@@ -18,12 +18,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import { HTTP_STREAMS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import {
-  type CertKeyPair,
-  issueMemberCertificate,
-  mintAuthority,
-} from '../../support/credentials.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   END_HEADERS,
@@ -31,7 +26,12 @@ import {
   encodeHeaderBlock,
   encodeRawFrame,
   PREFACE,
-} from '../../support/raw-http2.js';
+} from '../../support/protocols/grpc/raw-http2.js';
+import {
+  type CertKeyPair,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/security/credentials.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 
 let ca: CertKeyPair;

@@ -4,7 +4,7 @@
  */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;

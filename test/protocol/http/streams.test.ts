@@ -12,7 +12,7 @@ import { LongPollLimiter } from '../../../src/protocols/http-common/request-limi
 import { toInstanceMessage } from '../../../src/rpc/proto-conversions.js';
 import { toJson } from '../../../src/rpc/proto-json.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 import {
   type EventStream,
   HttpHarness,

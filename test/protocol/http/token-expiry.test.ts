@@ -5,12 +5,12 @@ import { formatToken } from '../../../src/codec/api-token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import {
   type EventStream,
   HttpHarness,
   KEEP_ALIVE_MS,
 } from '../../support/protocols/http/harness.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 const SECRET = 's'.repeat(43);
 const SHORT_MS = 30_000;

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { HttpHarness } from '../../support/protocols/http/harness.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 test('a REST registration expires after its TTL unless it is renewed', async () => {
   const time = new FastForwardClock();

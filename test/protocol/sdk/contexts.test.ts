@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, ClientLogger } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 const requestContext = new AsyncLocalStorage<string>();
 const ENDPOINT = { address: '10.0.0.1', port: 80 };

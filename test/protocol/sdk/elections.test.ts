@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, Leader } from '../../../src/client/index.js';
 import { waitForWaiterCount } from '../../support/client/recipes-setup.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let pathCount = 0;

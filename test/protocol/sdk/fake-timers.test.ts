@@ -5,8 +5,8 @@
 import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 const ENDPOINT = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;

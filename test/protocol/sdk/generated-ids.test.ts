@@ -4,9 +4,9 @@
  */
 import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import { until } from '../../support/drill.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster } from '../../support/test-cluster.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const DEFAULT_ID = `${hostname()}-8080`;
 const endpointAt = (address: string) => ({ port: 8080, address });

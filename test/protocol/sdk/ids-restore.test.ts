@@ -16,10 +16,10 @@ import { DEFAULT_CLUSTER_NAME } from '../../../src/model/cluster-epoch.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 const RESERVED_MS = 20_000;
 

@@ -8,9 +8,9 @@ import {
   createIdGenerator,
   type IdGeneratorDeps,
 } from '../../../src/client/recipes/id-generator.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let cluster: TestCluster;
 let client: Client;

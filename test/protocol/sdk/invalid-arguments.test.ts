@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ids } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

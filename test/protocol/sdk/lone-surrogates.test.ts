@@ -5,9 +5,9 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/types.js';
-import { connect } from '../../support/client.js';
-import { until } from '../../support/drill.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const LONE_SURROGATE = '👋'.slice(0, 1);
 const ENDPOINT = { address: '10.0.0.1', port: 80 };

@@ -4,8 +4,8 @@
  */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { mentioning } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 

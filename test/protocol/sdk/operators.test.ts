@@ -1,8 +1,8 @@
 /** Tests the SDK's admin API against in-process members. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

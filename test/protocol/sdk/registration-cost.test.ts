@@ -8,8 +8,8 @@ import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { resolveClientConfig } from '../../../src/client/options.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
-import { until } from '../../support/drill.js';
-import { startTestCluster } from '../../support/test-cluster.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const ENDPOINT = { address: '10.0.0.1', port: 80 };
 

@@ -4,8 +4,8 @@
  */
 import { expect, test } from 'vitest';
 import { isRollcallError } from '../../../src/model/errors.js';
-import { until } from '../../support/drill.js';
-import { startTestCluster } from '../../support/test-cluster.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 const ENDPOINT = { address: '10.0.0.1', port: 80 };
 

@@ -1,10 +1,10 @@
 /** Tests the semaphore recipe on a real cluster. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, Permit } from '../../../src/client/index.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { listWaiters, waitForWaiterCount } from '../../support/client/recipes-setup.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let clients: Client[];

@@ -1,6 +1,6 @@
 /** Tests static registrations, which belong to no session. */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../support/test-cluster.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('a static registration remains after its client closes', async () => {
   await using cluster = await startTestCluster({ members: 1 });

@@ -7,12 +7,12 @@ import { type AddressInfo, connect as dial } from 'node:net';
 import { createServer, type TlsOptions as ServerOptions } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { TlsOptions } from '../../../src/client/index.js';
-import { createAuthority } from '../../support/certificates.js';
-import { connect } from '../../support/client.js';
-import { CertificateDir } from '../../support/credentials.js';
-import { errorWith } from '../../support/errors.js';
-import { redact } from '../../support/redact.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { createAuthority } from '../../support/security/certificates.js';
+import { CertificateDir } from '../../support/security/credentials.js';
 
 let cluster: TestCluster;
 const authority = createAuthority('the authority');

@@ -5,8 +5,8 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { READ } from '../../../src/model/node.js';
-import { until } from '../../support/drill.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 let cluster: TestCluster;
 let client: Client;

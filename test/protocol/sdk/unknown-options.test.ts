@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
 import { serve } from '../../../src/integrations/servers/index.js';
-import { connect } from '../../support/client.js';
-import { errorWith } from '../../support/errors.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, ValueSnapshot } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

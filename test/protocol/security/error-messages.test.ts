@@ -13,12 +13,12 @@ import {
   describeOutboundTlsError,
 } from '../../../src/security/tls/error-messages.js';
 import { parseMemberIdentities } from '../../../src/security/tls/uri-identity.js';
+import { redact } from '../../support/assertions/redact.js';
 import {
   type CertKeyPair,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { redact } from '../../support/redact.js';
+} from '../../support/security/credentials.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };
 let ca: CertKeyPair;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
-import { freePorts } from '../../support/ports.js';
+import { freePorts } from '../../support/network/ports.js';
 
 test('a member restricts the permissions of a world-readable data directory at startup, and logs it once', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));

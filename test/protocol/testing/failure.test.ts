@@ -7,7 +7,7 @@ import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { FakeProcess } from '../../../src/testing/fake-process.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/memory-member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 test('an in-memory test member that throws an internal error stops and exposes the error to the test', async () => {
   const networkProcess = new FakeProcess();

@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
-import { mentioning } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const join = (port: number) =>
   callPeerOnce({

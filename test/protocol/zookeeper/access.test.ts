@@ -15,7 +15,7 @@ import {
   get,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const passwordDigest = (user: string) =>
   createHash('sha1').update(`${user}:secret`).digest('base64');

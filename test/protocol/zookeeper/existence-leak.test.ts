@@ -10,7 +10,7 @@ import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import * as ask from '../../support/protocols/zookeeper/wire-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 /**
  * Paths of an existing and a missing node. Both have the same length, which is a multiple of four.

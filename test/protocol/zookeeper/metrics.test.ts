@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { eventually, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import {
   children,
@@ -18,6 +17,7 @@ import {
   set,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 it('ZooKeeper metrics count requests by type and result, connections and watches', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));

@@ -14,7 +14,7 @@ import {
   type ReplyFrame,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const TARGET = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;

@@ -11,7 +11,7 @@ import { NO_NODE, NOT_EMPTY, OK } from '../../../src/protocols/zookeeper/jute/er
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connect } from '../../support/client.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,

@@ -3,23 +3,26 @@
  * Covers running members and members that start far behind the leader.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  expectNoWritesLost,
+  startLoadOn,
+} from '../../support/fault-injection/cluster-under-load.js';
 import {
   BUSY_DISK_LAUNCH,
   crashDuringStartup,
   crashWhileRunning,
-} from '../../support/crash-points.js';
-import { seed } from '../../support/drill.js';
-import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
-import { isSampled, sample } from '../../support/sample.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { straceSkipReason } from '../../support/strace.js';
+} from '../../support/fault-injection/crash-points.js';
+import { seed } from '../../support/fault-injection/drill.js';
+import { straceSkipReason } from '../../support/fault-injection/strace.js';
+import { isSampled, sample } from '../../support/runner/sample.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     launch: BUSY_DISK_LAUNCH,
     onEnd: (cleanup) => {
       closeCluster = cleanup;
@@ -80,7 +83,7 @@ for (const role of ['leader', 'follower'] as const) {
     { timeout: 60_000 },
     async ([i, syscalls, nth], context) => {
       skipIfMissing(context, straceSkipReason);
-      const fixture = await startRigOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
+      const fixture = await startLoadOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
       if (await crashWhileRunning(fixture, role, { calls: syscalls, nth })) reachedCount++;
       await expectNoWritesLost(fixture);
     },
@@ -92,7 +95,7 @@ test.for(sample(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0), 1))(
   { timeout: 60_000 },
   async ([i, syscalls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const fixture = await startRigOn(cluster, { parent: `/start-${i}`, bytes: 200 });
+    const fixture = await startLoadOn(cluster, { parent: `/start-${i}`, bytes: 200 });
     if (await crashDuringStartup(fixture, { calls: syscalls, nth })) reachedCount++;
     await expectNoWritesLost(fixture);
   },

@@ -7,15 +7,19 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { exitMessage, logEvents, normalizeOutput } from '../../support/process-output.js';
-import { WriteLoad } from '../../support/write-load.js';
+import {
+  exitMessage,
+  logEvents,
+  normalizeOutput,
+} from '../../support/assertions/process-output.js';
+import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
 test('C10: a member with a corrupted log is quarantined and resynchronized while the others keep serving', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connectTo(cluster.endpoints);
   const load = await WriteLoad.start(client);
   await until(() => load.count > 200, 'writes are acknowledged');
@@ -42,7 +46,7 @@ test('C10: a member with a corrupted log is quarantined and resynchronized while
 });
 
 test('C12: a member whose log damage may have erased its Raft vote refuses to start and explains how to replace it', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connectTo(cluster.endpoints);
   await client.create('/a', '');
   const damaged = await findFollower(cluster);
@@ -62,7 +66,7 @@ test('C12: a member whose log damage may have erased its Raft vote refuses to st
   await client.create('/b', '');
 });
 
-async function findFollower(cluster: TestCluster): Promise<TestMember> {
+async function findFollower(cluster: ProcessCluster): Promise<TestMember> {
   const leader = await cluster.untilLeader();
   return cluster.members.find(({ name }) => name !== leader)!;
 }

@@ -4,21 +4,24 @@
  * covers a few crash points, and disk-crash-random.test.ts covers many.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  expectNoWritesLost,
+  startLoadOn,
+} from '../../support/fault-injection/cluster-under-load.js';
 import {
   BUSY_DISK_LAUNCH,
   crashDuringStartup,
   crashWhileRunning,
-} from '../../support/crash-points.js';
-import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { straceSkipReason } from '../../support/strace.js';
+} from '../../support/fault-injection/crash-points.js';
+import { straceSkipReason } from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     launch: BUSY_DISK_LAUNCH,
     onEnd: (cleanup) => {
       closeCluster = cleanup;
@@ -53,7 +56,7 @@ test.for(CRASH_CASES)(
   { timeout: 120_000 },
   async ([id, role, calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const fixture = await startRigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
+    const fixture = await startLoadOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
     expect(await crashWhileRunning(fixture, role, { calls, nth, waitMs: CRASH_TIMEOUT_MS })).toBe(
       true,
     );
@@ -69,7 +72,7 @@ test.for([
   { timeout: 120_000 },
   async ([calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const fixture = await startRigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
+    const fixture = await startLoadOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
     expect(await crashDuringStartup(fixture, { calls, nth, waitMs: CRASH_TIMEOUT_MS })).toBe(true);
     await expectNoWritesLost(fixture);
   },

@@ -6,6 +6,8 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { exitMessage, logEvents } from '../../support/assertions/process-output.js';
+import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
 import {
   editFile,
   findFrameOffsets,
@@ -14,25 +16,23 @@ import {
   snapshotDirectory,
   truncateFile,
   usedBytes,
-} from '../../support/byte-editor.js';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
+} from '../../support/fault-injection/byte-editor.js';
 import {
+  type ClusterUnderLoad,
   expectNoWritesLost,
-  type FaultRig,
   findMemberByRole,
-  startRigOn,
+  startLoadOn,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { exitMessage, logEvents } from '../../support/process-output.js';
+} from '../../support/fault-injection/cluster-under-load.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
-let fixture: FaultRig;
+let fixture: ClusterUnderLoad;
 let victim: TestMember;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     onEnd: (cleanup) => {
       closeCluster = cleanup;
     },
@@ -51,7 +51,7 @@ async function killAndDamage(
   damage: (dataDir: string) => void,
 ): Promise<() => void> {
   await cluster.untilReady(victim.name);
-  fixture = await startRigOn(cluster, { bytes: 1_000, parent });
+  fixture = await startLoadOn(cluster, { bytes: 1_000, parent });
   await waitForWrites(fixture.load, 60);
   await cluster.kill(victim.name);
   await fixture.load.stop();

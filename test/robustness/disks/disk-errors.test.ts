@@ -6,31 +6,35 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { findFrameOffsets, listLogSegments, usedBytes } from '../../support/byte-editor.js';
-import { TestCluster } from '../../support/cluster.js';
+import { logEvents, logRecords } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  findFrameOffsets,
+  listLogSegments,
+  usedBytes,
+} from '../../support/fault-injection/byte-editor.js';
 import {
   expectNoWritesLost,
   findMemberByRole,
-  startRig,
-  startRigOn,
+  startClusterUnderLoad,
+  startLoadOn,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { logEvents, logRecords } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { ext4Missing, SmallDisk } from '../../support/fault-injection/small-disk.js';
 import {
   injectFault,
   injectFaultFromStart,
   straceSkipReason,
   traceFromStart,
-} from '../../support/strace.js';
+} from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
-let sharedCluster: TestCluster;
+let sharedCluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  sharedCluster = await TestCluster.start({
+  sharedCluster = await ProcessCluster.start({
     onEnd: (cleanup) => {
       closeCluster = cleanup;
     },
@@ -66,7 +70,7 @@ test.for(FAILURES)(
   { timeout: 60_000 },
   async ([_, description, role, calls, inject, code], context) => {
     skipIfMissing(context, straceSkipReason);
-    const fixture = await startRigOn(sharedCluster, {
+    const fixture = await startLoadOn(sharedCluster, {
       parent: `/${description.replaceAll(' ', '-')}`,
     });
     const { name, pid, dataDir } = await findMemberByRole(sharedCluster, role);
@@ -84,7 +88,7 @@ test.for(FAILURES)(
 
 test('C6: after a failed log write, the restarted member writes its last log record again to make sure it is on disk', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const fixture = await startRigOn(sharedCluster, { parent: '/tail' });
+  const fixture = await startLoadOn(sharedCluster, { parent: '/tail' });
   const { name, pid, dataDir } = await findMemberByRole(sharedCluster, 'follower');
   const log = listLogSegments(dataDir).at(-1)!;
   await injectFault(pid!, { calls: WRITE_SYSCALLS, inject: 'error=EIO:when=1', paths: [log] });
@@ -107,7 +111,7 @@ test('C6: after a failed log write, the restarted member writes its last log rec
 
 test('C5: a member whose log cannot be read exits and leaves the log unmodified', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const fixture = await startRigOn(sharedCluster, { parent: '/read' });
+  const fixture = await startLoadOn(sharedCluster, { parent: '/read' });
   const { name, dataDir } = await findMemberByRole(sharedCluster, 'follower');
   await sharedCluster.kill(name);
   const log = listLogSegments(dataDir).at(-1)!;
@@ -126,7 +130,7 @@ test('C5: a member whose log cannot be read exits and leaves the log unmodified'
 test('C8: no acknowledged write is lost when all members lose power at once', async (context) => {
   skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 256 * 1024 * 1024);
-  const fixture = await startRig({ dataDir: (name) => join(disk.path, name) });
+  const fixture = await startClusterUnderLoad({ dataDir: (name) => join(disk.path, name) });
   await waitForWrites(fixture.load, 200);
   disk.cutPower();
   const names = fixture.cluster.members.map(({ name }) => name);
@@ -143,7 +147,7 @@ test('C8: no acknowledged write is lost when all members lose power at once', as
  * it deletes never rejoins.
  */
 test('C17: a member whose data directory is deleted stops, and cannot restart under its old identity', async () => {
-  const fixture = await startRigOn(sharedCluster, { parent: '/removed' });
+  const fixture = await startLoadOn(sharedCluster, { parent: '/removed' });
   const { name, dataDir } = await findMemberByRole(fixture.cluster, 'follower');
   rmSync(dataDir, { recursive: true });
   const exit = await waitForExit(fixture.cluster, name);

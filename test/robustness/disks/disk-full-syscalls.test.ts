@@ -3,21 +3,28 @@
  * follower's checkpoint.
  */
 import { expect, test } from 'vitest';
-import { findLatestStateDir, listMatchingFiles } from '../../support/byte-editor.js';
+import { logEvents } from '../../support/assertions/process-output.js';
+import {
+  findLatestStateDir,
+  listMatchingFiles,
+} from '../../support/fault-injection/byte-editor.js';
 import {
   expectNoWritesLost,
   findMemberByRole,
-  startRig,
+  startClusterUnderLoad,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { logEvents } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { faultyMemberLaunch, injectFault, straceSkipReason } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import {
+  faultyMemberLaunch,
+  injectFault,
+  straceSkipReason,
+} from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 test("C3: when the leader's log write fails with ENOSPC, another member takes over and the write is applied once", async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const fixture = await startRig();
+  const fixture = await startClusterUnderLoad();
   const { cluster, load } = fixture;
   const leader = await findMemberByRole(cluster, 'leader');
   await injectFault(leader.pid!, {
@@ -37,7 +44,7 @@ test("C3: when the leader's log write fails with ENOSPC, another member takes ov
 test('C4: when a checkpoint fails with ENOSPC, the member stops and restarts from its previous state', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const launch = faultyMemberLaunch({ limits: { CHECKPOINT_ENTRIES: 100 } });
-  const fixture = await startRig({ launch });
+  const fixture = await startClusterUnderLoad({ launch });
   const { cluster, load } = fixture;
   const { name, pid, dataDir } = await findMemberByRole(cluster, 'follower');
   await waitForWrites(load, 150);

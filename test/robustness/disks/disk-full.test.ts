@@ -4,18 +4,18 @@
  * member runs on its own small disk; disk-full-syscalls.test.ts injects ENOSPC instead.
  */
 import { expect, test } from 'vitest';
-import { until } from '../../support/drill.js';
+import { logEvents } from '../../support/assertions/process-output.js';
 import {
   expectNoWritesLost,
   killUntilLogTrimmed,
-  startRig,
+  startClusterUnderLoad,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { logEvents } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const DISK_BYTES = 24 * 1024 * 1024;
 
@@ -23,7 +23,7 @@ test('C3: a member warns about low disk space, stops when the disk is full, and 
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
-  const fixture = await startRig({ dataDir }, { bytes: 4_000 });
+  const fixture = await startClusterUnderLoad({ dataDir }, { bytes: 4_000 });
   const { cluster, load } = fixture;
   await until(() => logEvents(cluster.member('r2').log).includes('disk.low'), 'it warns');
   disk.fill();
@@ -47,7 +47,7 @@ test('C4: a member stops when its disk fills up during a snapshot download, and 
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
   const limits = { CHECKPOINT_ENTRIES: 100, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 1024 * 1024 };
-  const fixture = await startRig(
+  const fixture = await startClusterUnderLoad(
     { dataDir, launch: faultyMemberLaunch({ limits }) },
     { bytes: 8_000 },
   );

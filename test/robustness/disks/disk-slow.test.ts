@@ -3,22 +3,22 @@
  * acknowledged write. Runs a real member under strace, which delays its disk system calls.
  */
 import { expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
+import { logEvents } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   connectClient,
   expectNoWritesLost,
   findMemberByRole,
-  startRig,
-  startRigOn,
+  startClusterUnderLoad,
+  startLoadOn,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { logEvents } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 test('C1: a leader whose syncs take 300 ms stays the leader and loses no write', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const fixture = await startRig();
+  const fixture = await startClusterUnderLoad();
   const { name, pid } = await findMemberByRole(fixture.cluster, 'leader');
   const stopTampering = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
   await waitForWrites(fixture.load, 200);
@@ -30,10 +30,10 @@ test('C1: a leader whose syncs take 300 ms stays the leader and loses no write',
 
 test('C1: a follower whose syncs take one second does not delay write acknowledgements', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const leader = await findMemberByRole(cluster, 'leader');
   const { pid } = await findMemberByRole(cluster, 'follower');
-  const fixture = await startRigOn(cluster, { client: connectClient([leader.clientAddress]) });
+  const fixture = await startLoadOn(cluster, { client: connectClient([leader.clientAddress]) });
   const stopTampering = await injectFault(pid!, {
     calls: DISK_CALLS,
     inject: 'delay_exit=1000000',

@@ -6,6 +6,8 @@
 import { copyFileSync, existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { logEvents, logRecords } from '../../support/assertions/process-output.js';
+import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
 import {
   findLatestStateDir,
   flipBit,
@@ -13,32 +15,30 @@ import {
   listLogSegments,
   listMatchingFiles,
   readUsedBytes,
-} from '../../support/byte-editor.js';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+} from '../../support/fault-injection/byte-editor.js';
 import {
+  type ClusterUnderLoad,
   expectNoWritesLost,
-  type FaultRig,
   findMemberByRole,
   killUntilLogTrimmed,
-  startRig,
-  startRigOn,
+  startClusterUnderLoad,
+  startLoadOn,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { logEvents, logRecords } from '../../support/process-output.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
 
 /** Limits that cause frequent checkpoints and small log segments. */
 const LIMITS = { CHECKPOINT_ENTRIES: 60, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 64 * 1024 };
 const launch = faultyMemberLaunch({ limits: LIMITS });
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 let victim: TestMember;
-let fixture: FaultRig;
+let fixture: ClusterUnderLoad;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     launch,
     onEnd: (cleanup) => {
       closeCluster = cleanup;
@@ -88,7 +88,7 @@ test.each<BitFlipCase>([
   async (...testCase) => {
     const [fileKind, name, damage, isQuarantined] = testCase;
     await cluster.untilReady(victim.name);
-    fixture = await startRigOn(cluster, { parent: `/state-${fileKind}` });
+    fixture = await startLoadOn(cluster, { parent: `/state-${fileKind}` });
     await waitForWrites(fixture.load, 100);
     // On startup, LevelDB compacts its own log into a table.
     await cluster.restart(victim.name);
@@ -108,7 +108,7 @@ test.each<BitFlipCase>([
 
 test('C15: leftover log segments that should have been deleted are removed at the next start', async () => {
   await cluster.untilReady(victim.name);
-  fixture = await startRigOn(cluster, { parent: '/stale', bytes: 1_000 });
+  fixture = await startLoadOn(cluster, { parent: '/stale', bytes: 1_000 });
   await waitForWrites(fixture.load, 60);
   const oldSegment = listLogSegments(victim.dataDir)[0]!;
   const segmentCopy = join(cluster.dir, basename(oldSegment));
@@ -123,7 +123,7 @@ test('C15: leftover log segments that should have been deleted are removed at th
 
 test('C13: a snapshot that is corrupted in transit fails its hash check and is downloaded again', async () => {
   const corruptingLaunch = faultyMemberLaunch({ limits: LIMITS, affliction: 'transit' });
-  const ownFixture = await startRig({ launch: corruptingLaunch }, { bytes: 500 });
+  const ownFixture = await startClusterUnderLoad({ launch: corruptingLaunch }, { bytes: 500 });
   const { cluster: ownCluster } = ownFixture;
   const { name } = await findMemberByRole(ownCluster, 'follower');
   await killUntilLogTrimmed(ownCluster, name);
@@ -137,7 +137,7 @@ test('C13: a snapshot that is corrupted in transit fails its hash check and is d
 });
 
 test('C19: when a majority has the same log record corrupted, the cluster halts and logs why', async () => {
-  const ownFixture = await startRig();
+  const ownFixture = await startClusterUnderLoad();
   const { cluster: ownCluster, load, client } = ownFixture;
   await load.stop();
   await Promise.all(ownCluster.members.map(({ name }) => ownCluster.kill(name)));

@@ -8,16 +8,16 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { divergeMember } from '../../support/diverge-member.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { logEvents } from '../../support/process-output.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { logEvents } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { divergeMember } from '../../support/fault-injection/diverge-member.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
 test("C11: a member whose stored data differs from its peers' despite valid checksums stops serving and resynchronizes", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connectTo(cluster.endpoints);
   await client.create('/node', 'data');
   const leader = await cluster.untilLeader();

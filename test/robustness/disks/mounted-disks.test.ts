@@ -10,10 +10,10 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { isMemberDataFile } from '../../../src/storage/data-dir-swap.js';
-import { MAIN, TestCluster } from '../../support/cluster.js';
-import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
+import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const DISK_BYTES = 96 * 1024 * 1024;
 /**
@@ -47,7 +47,7 @@ test('recover and backup restore work in place when the data directory is a moun
   // root user may read.
   const disk = SmallDisk.mount(ext4Missing === undefined ? 'ext4' : 'tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r1' ? disk.path : undefined);
-  const cluster = await TestCluster.start({ dataDir });
+  const cluster = await ProcessCluster.start({ dataDir });
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   await client.put('/kept', 'value');

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
+import { ext4Missing, SmallDisk } from '../../support/fault-injection/small-disk.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 test('a SmallDisk works again after a simulated power cut, even if another mount namespace still has it mounted', async (context) => {
   skipIfMissing(context, ext4Missing);

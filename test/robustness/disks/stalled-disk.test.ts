@@ -5,19 +5,19 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { logEvents } from '../../support/process-output.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { logEvents } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/fault-injection/strace.js';
+import { WriteLoad } from '../../support/load/write-load.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const STALL_MS = 6_000;
 
 test('C2: a leader whose disk syncs stall gives up leadership, and no write is lost', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const load = await WriteLoad.start(client);

@@ -1,6 +1,6 @@
 /** Coverage-guided fuzzing of every decoder of untrusted input. */
 import { test } from 'vitest';
-import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
 test('two minutes of coverage-guided fuzzing find no failure in any decoder', {

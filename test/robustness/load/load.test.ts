@@ -7,12 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, isRollcallError } from '../../../src/client/index.js';
 import { WatchScope } from '../../../src/gen/index.js';
-import { until } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { connectRaw, RawStream } from '../../support/raw-stream.js';
-import type { Rig } from '../../support/rig.js';
-import { startRig } from '../../support/rig-scenario.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+import type { FaultCluster } from '../../support/fault-injection/cluster.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { startFaultCluster } from '../../support/fault-injection/scenario.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { connectRaw, RawStream } from '../../support/protocols/grpc/raw-stream.js';
 
 const MIB = 1024 * 1024;
 /** Request timeout, generous enough for a machine with two cores. */
@@ -28,14 +28,15 @@ function connectClient(endpoints: readonly string[]): Client {
  * Starts a cluster whose members connect to each other directly, without fault-injecting proxies.
  * Such proxies would run in this test process, where the load clients would slow them down.
  */
-const startLoaded = (options: Parameters<typeof startRig>[0] = {}): Promise<Rig> =>
-  startRig({ ...options, arePeersDirect: true });
+const startLoaded = (
+  options: Parameters<typeof startFaultCluster>[0] = {},
+): Promise<FaultCluster> => startFaultCluster({ ...options, arePeersDirect: true });
 
-const endpointsOf = (fixture: Rig): string[] =>
+const endpointsOf = (fixture: FaultCluster): string[] =>
   fixture.members.map((member) => member.clientAddress);
 
 /** Opens a session on an otherwise idle client, to check that the load does not affect it. */
-async function openIdleSession(fixture: Rig) {
+async function openIdleSession(fixture: FaultCluster) {
   const session = await connectClient(endpointsOf(fixture)).session({ timeoutMs: 20_000 });
   const states: string[] = [];
   void (async () => {
@@ -294,7 +295,7 @@ test("E11 other clients' watches, sessions and writes are served while one clien
 }, 180_000);
 
 test('E12 a follower that falls behind on a 1 Mbit/s link under heavy writes catches up afterwards', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const [slowFollower, otherFollower] = await fixture.followers();
   const writer = connectClient(
     endpointsOf(fixture).filter((_, i) => fixture.names[i] !== slowFollower),

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, type TestContext, test } from 'vitest';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { MINUTE_MS } from '../../support/tools.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { MINUTE_MS } from '../../support/system/tools.js';
 
 const MODEL = join(import.meta.dirname, 'early-commit.pml');
 /** Four terms with three entries have more than 13 million states, too many for a CI slice. */

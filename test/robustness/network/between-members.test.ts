@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   formatSeconds,
   printProgress,
@@ -13,10 +13,10 @@ import {
   scaled,
   seed,
   until,
-} from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
-import { WriteLoad } from '../../support/write-load.js';
+} from '../../support/fault-injection/drill.js';
+import { createSeededRandom, FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const ROUNDS = scaled(5, 40);
@@ -31,7 +31,7 @@ const FLIP_BYTES = 200_000;
 
 /** Fault-injecting proxies in front of the members' peer ports, keyed by member name. */
 const proxies = new Map<string, FaultProxy>();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 let catalog: LiveInstances;
 const cleanups: (() => Promise<void>)[] = [];
@@ -44,7 +44,7 @@ beforeAll(async () => {
     onEnd(() => proxy.close());
     return proxy.address;
   };
-  cluster = await TestCluster.start({ peerAddress, onEnd });
+  cluster = await ProcessCluster.start({ peerAddress, onEnd });
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());

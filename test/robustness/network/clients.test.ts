@@ -8,11 +8,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, isRollcallError } from '../../../src/client/index.js';
-import { until } from '../../support/drill.js';
-import type { Rig } from '../../support/rig.js';
-import { startRig } from '../../support/rig-scenario.js';
+import type { FaultCluster } from '../../support/fault-injection/cluster.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { startFaultCluster } from '../../support/fault-injection/scenario.js';
 
-async function connectViaProxy(fixture: Rig, name: string): Promise<Client> {
+async function connectViaProxy(fixture: FaultCluster, name: string): Promise<Client> {
   const client = connect(await fixture.createClientProxies(name), { learnMembers: false });
   onTestFinished(() => client.close());
   return client;
@@ -27,7 +27,7 @@ async function describeFailure(call: Promise<unknown>): Promise<string> {
 }
 
 test('B11 a client that reaches only a member without a quorum gets an error, and fails over once another member is reachable', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const [minority] = await fixture.followers();
   const client = await connectViaProxy(fixture, 'client');
   await client.create('/before', 'seen');
@@ -59,7 +59,7 @@ test('B11 a client that reaches only a member without a quorum gets an error, an
 });
 
 test('E13 session opens and sequential creates take effect exactly once when their responses are lost', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const client = await connectViaProxy(fixture, 'client');
   await client.create('/line', '');
   const sessions: Set<number> = new Set();
@@ -119,7 +119,7 @@ function startHolder(endpoints: readonly string[]): {
 }
 
 test('D4 a lock holder paused past its session timeout is told on resume that it lost the lock, and the new holder has a higher fencing token', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const endpoints = fixture.members.map(({ clientAddress }) => clientAddress);
   const { child, reports } = startHolder(endpoints);
   const first = await until(() => reports[0], 'the first one holds it');

@@ -12,11 +12,11 @@ import {
   type SessionState,
 } from '../../../src/client/index.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { FaultProxy } from '../../support/proxy.js';
-import { holdsPort } from '../../support/socket-owner.js';
+import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { holdsPort } from '../../support/network/socket-owner.js';
 
 const SERVERS = 5;
 /**
@@ -30,14 +30,14 @@ const PARTITION_MS = 6_000;
 /** Fault-injecting proxies in front of the members' peer ports, keyed by member name. */
 const links = new Map<string, FaultProxy>();
 
-async function startCluster(): Promise<TestCluster> {
+async function startCluster(): Promise<ProcessCluster> {
   const peerAddress = async (name: string, port: number): Promise<string> => {
     const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}` });
     onTestFinished(() => proxy.close());
     links.set(name, proxy);
     return proxy.address;
   };
-  return TestCluster.start({ peerAddress });
+  return ProcessCluster.start({ peerAddress });
 }
 
 /**

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   formatSeconds,
   printProgress,
@@ -13,10 +13,10 @@ import {
   scaled,
   seed,
   until,
-} from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
-import { WriteLoad } from '../../support/write-load.js';
+} from '../../support/fault-injection/drill.js';
+import { createSeededRandom, FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const CLIENTS = 20;
@@ -28,12 +28,12 @@ const OUTAGE_MS = 3_000;
  */
 const OBSERVE_MS = scaled(3_000, 12_000);
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let proxies: FaultProxy[] = [];
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     onEnd: (close) => {
       closeCluster = close;
     },

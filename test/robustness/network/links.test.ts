@@ -5,13 +5,17 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { until } from '../../support/drill.js';
-import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+import type { FaultCluster } from '../../support/fault-injection/cluster.js';
+import { until } from '../../support/fault-injection/drill.js';
+import {
+  lostSessions,
+  runFaultScenario,
+  startFaultCluster,
+} from '../../support/fault-injection/scenario.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
 
 test('B1 client histories stay consistent when five members are repeatedly partitioned at random', async () => {
-  const fixture = await startRig({ members: 5 });
+  const fixture = await startFaultCluster({ members: 5 });
   await runFaultScenario(fixture, async (run) => {
     for (let i = 0; i < 5; i++) {
       const left = fixture.names.filter(() => fixture.random() < 0.5);
@@ -25,7 +29,7 @@ test('B1 client histories stay consistent when five members are repeatedly parti
 }, 120_000);
 
 test('B4 a follower link that flaps every 200 ms causes at most two elections and no session expiry', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const history = await runFaultScenario(fixture, async (run) => {
     const [flappingMember] = await fixture.followers();
     const before = await fixture.term();
@@ -43,7 +47,7 @@ test('B4 a follower link that flaps every 200 ms causes at most two elections an
 }, 120_000);
 
 test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only slow the cluster down', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   await runFaultScenario(
     fixture,
     async (run) => {
@@ -65,7 +69,7 @@ test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only s
 }, 120_000);
 
 test('B6 client histories stay consistent when peer links stall one after another and resume in a different order', async () => {
-  const fixture = await startRig({ members: 5 });
+  const fixture = await startFaultCluster({ members: 5 });
   await runFaultScenario(fixture, async (run) => {
     for (let i = 0; i < 3; i++) {
       const pairs = fixture.names.flatMap((a) => fixture.names.map((b) => [a, b] as const));
@@ -87,7 +91,7 @@ test('B6 client histories stay consistent when peer links stall one after anothe
 }, 120_000);
 
 test("B8 clients fail over and keep their sessions when the leader's connections go silent without closing", async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const history = await runFaultScenario(fixture, async (run) => {
     const leader = await fixture.untilLeader();
     const pairs = fixture.names.flatMap((name) =>
@@ -125,11 +129,11 @@ const STATE_BYTES = 3_000_000;
  * snapshot.
  */
 async function startWithLaggingFollower(): Promise<{
-  fixture: Rig;
+  fixture: FaultCluster;
   laggingFollower: string;
   leader: string;
 }> {
-  const fixture = await startRig({ launch: faultyMemberLaunch({ limits: LIMITS }) });
+  const fixture = await startFaultCluster({ launch: faultyMemberLaunch({ limits: LIMITS }) });
   const client = fixture.connectDirectly();
   await client.create('/big', '');
   const [laggingFollower] = await fixture.followers();

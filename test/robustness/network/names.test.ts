@@ -7,8 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, test } from 'vitest';
-import { until } from '../../support/drill.js';
-import { healAndVerify, startRig, startRun } from '../../support/rig-scenario.js';
+import { until } from '../../support/fault-injection/drill.js';
+import {
+  healAndVerify,
+  startFaultCluster,
+  startRun,
+} from '../../support/fault-injection/scenario.js';
 
 const HOOK = fileURLToPath(new URL('../../support/programs/names-hook.mjs', import.meta.url));
 const hostOf = (member: string): string => `${member}.test`;
@@ -30,7 +34,7 @@ test('B12 peer links recover after host names fail to resolve and then resolve t
   const dns = startFakeDns();
   const initialRecords = { 'r1.test': '127.0.0.1', 'r2.test': '127.0.0.1', 'r3.test': '127.0.0.1' };
   dns.setRecords(initialRecords);
-  const fixture = await startRig({ getPeerHost: hostOf, launch: { env: dns.env } });
+  const fixture = await startFaultCluster({ getPeerHost: hostOf, launch: { env: dns.env } });
   const run = await startRun(fixture);
 
   dns.setRecords({});

@@ -9,23 +9,27 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { MAIN } from '../../support/cluster.js';
+import { MAIN } from '../../support/clusters/processes.js';
 import {
   formatSeconds,
   printProgress,
   recordMeasurement,
   scaled,
   until,
-} from '../../support/drill.js';
+} from '../../support/fault-injection/drill.js';
 import {
   FLEET_PROGRAM,
   type FleetInstance,
   type FleetPlan,
   waitForFirstLine,
-} from '../../support/fleet.js';
-import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+} from '../../support/load/fleet.js';
+import {
+  describeMissingNamespaceSupport,
+  Hosts,
+  type Program,
+} from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const CALLER = fileURLToPath(
   new URL('../../support/programs/partition-caller.mjs', import.meta.url),

@@ -6,18 +6,18 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { freePorts } from '../../support/network/ports.js';
 import {
   CertificateDir,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { freePorts } from '../../support/ports.js';
-import { Process } from '../../support/processes.js';
+} from '../../support/security/credentials.js';
+import { Process } from '../../support/system/processes.js';
 
 /** Starts a member that must not be admitted, and resolves once its log matches `reason`. */
 async function expectJoinRejected(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   env: NodeJS.ProcessEnv,
   reason: RegExp,
 ): Promise<void> {
@@ -61,7 +61,7 @@ const WRONG_SECRET = /\br4\b.*\br1\b.*--join-secret-file/;
 
 test('G1: members with certificates and a join secret replace a lost disk and reject a member with the wrong secret', async () => {
   const { validEnv, wrongSecretEnv, ca } = await createCredentials();
-  const cluster = await TestCluster.start({ launch: { env: validEnv } });
+  const cluster = await ProcessCluster.start({ launch: { env: validEnv } });
   const client = connect(cluster.endpoints, { tls: { ca } });
   onTestFinished(() => client.close());
   await client.put('/kept', 'yes');

@@ -10,8 +10,9 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 import {
   END_HEADERS,
   END_STREAM,
@@ -20,8 +21,7 @@ import {
   GRPC_HEADERS,
   openRawHttp2,
   type RawConnection,
-} from '../../support/raw-http2.js';
-import { WriteLoad } from '../../support/write-load.js';
+} from '../../support/protocols/grpc/raw-http2.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const MIB = 1024 * 1024;
@@ -31,7 +31,7 @@ const FLOOD_BYTES = 24 * MIB;
 const CHUNK_FRAMES = 1_000;
 const PAGE_BYTES = 4_096;
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 let load: WriteLoad;
 let leader: string;
@@ -39,7 +39,7 @@ let pid: number | undefined;
 const cleanups: (() => Promise<void>)[] = [];
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ onEnd: (close) => void cleanups.push(close) });
+  cluster = await ProcessCluster.start({ onEnd: (close) => void cleanups.push(close) });
   client = connect(cluster.endpoints);
   cleanups.push(() => client.close());
   load = await WriteLoad.start(client, { perSecond: 100 });

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { MAIN } from '../../support/cluster.js';
-import { FLEET_PROGRAM, type FleetPlan, waitForFirstLine } from '../../support/fleet.js';
-import { describeMissingNamespaceSupport, Hosts } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { FLEET_PROGRAM, type FleetPlan, waitForFirstLine } from '../../support/load/fleet.js';
+import { describeMissingNamespaceSupport, Hosts } from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const MEMBERS = { r1: '10.82.0.1', r2: '10.82.0.2', r3: '10.82.0.3' };
 const SERVERS_ADDRESS = '10.82.0.4';

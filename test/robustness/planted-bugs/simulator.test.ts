@@ -1,8 +1,8 @@
 /** Mutation test of the simulator: it must find each bug in test/sim/planted. */
 import { test } from 'vitest';
-import { plantedBugs } from '../../support/planted-bugs.js';
-import { sample } from '../../support/sample.js';
-import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { plantedBugs } from '../../support/fault-injection/planted-bugs.js';
+import { sample } from '../../support/runner/sample.js';
+import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 
 test('the cluster simulator detects every bug that is deliberately injected into the source code', {
   timeout: 240 * MINUTE_MS,

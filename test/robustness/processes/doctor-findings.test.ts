@@ -3,14 +3,14 @@
  * and gives a hint. Each real member gets one fault, some from startup.
  */
 import { afterAll, expect, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { olderBuildPatches } from '../../support/patched-build.js';
-import { Processes } from '../../support/processes.js';
-import { FaultProxy } from '../../support/proxy.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
+import { olderBuildPatches } from '../../support/clusters/patched-build.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/fault-injection/strace.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { Processes } from '../../support/system/processes.js';
 
 interface DoctorReport {
   readonly findings: readonly {
@@ -35,7 +35,7 @@ const processes = new Processes();
 afterAll(() => processes.stopAll());
 
 /** Runs `rollcall doctor` and returns each finding as "check subject: message". */
-async function runDoctor(cluster: TestCluster): Promise<string[]> {
+async function runDoctor(cluster: ProcessCluster): Promise<string[]> {
   processes.endpoints = cluster.endpoints;
   const { out, code } = await processes.run('doctor', '-o', 'json');
   const { findings } = JSON.parse(out) as DoctorReport;
@@ -48,7 +48,10 @@ async function runDoctor(cluster: TestCluster): Promise<string[]> {
 }
 
 /** Waits until every pattern matches one of the findings. */
-function waitForFindings(cluster: TestCluster, ...patterns: readonly RegExp[]): Promise<unknown> {
+function waitForFindings(
+  cluster: ProcessCluster,
+  ...patterns: readonly RegExp[]
+): Promise<unknown> {
   return until(
     async () => {
       const found = await runDoctor(cluster);
@@ -61,7 +64,7 @@ function waitForFindings(cluster: TestCluster, ...patterns: readonly RegExp[]): 
 test(
   'doctor reports a low file descriptor limit, a clock that is a minute behind, and an old build',
   async () => {
-    const cluster = await TestCluster.create();
+    const cluster = await ProcessCluster.create();
     const clockSkewScript = 'const now = Date.now; Date.now = () => now() - 60_000;';
     cluster.start('r1', { prefix: ['prlimit', '--nofile=1024'] });
     cluster.start('r2', {
@@ -86,7 +89,7 @@ test(
     skipIfMissing(context, straceSkipReason);
     skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 400 * MIB);
-    const cluster = await TestCluster.start({
+    const cluster = await ProcessCluster.start({
       dataDir: (name) => (name === 'r2' ? disk.path : undefined),
     });
     disk.fill(100 * MIB);
@@ -106,7 +109,7 @@ test(
   'doctor reports a blocked peer port from each member that cannot reach it',
   async () => {
     const proxies = new Map<string, FaultProxy>();
-    const cluster = await TestCluster.start({
+    const cluster = await ProcessCluster.start({
       peerAddress: async (name, port) => {
         const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}` });
         proxies.set(name, proxy);
@@ -126,7 +129,7 @@ test(
 test(
   'doctor reports a service below its expected size and a cluster that tolerates no failure',
   async () => {
-    const cluster = await TestCluster.start({ members: 1 });
+    const cluster = await ProcessCluster.start({ members: 1 });
     processes.endpoints = cluster.endpoints;
     await processes.run('services', 'set', 'web', '--expect', '10');
     await waitForFindings(cluster, /^services web: \D*0\D+10\b/, /^quorum : /);

@@ -6,25 +6,25 @@
 import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   connectClient,
   expectNoWritesLost,
   findMemberByRole,
   readMetric,
-  startRigOn,
+  startLoadOn,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     onEnd: (cleanup) => {
       closeCluster = cleanup;
     },
@@ -65,7 +65,7 @@ async function makeLeader(name: string): Promise<void> {
 test("A8: when the leader's event loop is blocked for five seconds, another member takes over and no session expires", async () => {
   const { name } = await restartWithFault('block', 'follower');
   await makeLeader(name);
-  const fixture = await startRigOn(cluster, { parent: '/blocked' });
+  const fixture = await startLoadOn(cluster, { parent: '/blocked' });
   const { endpoints } = cluster;
   const catalog = await LiveInstances.start({ endpoints, clients: 2, onEnd: onTestFinished });
   await until(() => catalog.registered === 2, 'both are registered');
@@ -96,7 +96,7 @@ function getStatusName(address: string, path: string): Promise<string> {
 
 test('A10: an exception in a unary handler fails that call with INTERNAL, and the next call succeeds', async () => {
   const { name, clientAddress, pid } = await restartWithFault('unary handler', 'follower');
-  const fixture = await startRigOn(cluster, { parent: '/handler' });
+  const fixture = await startLoadOn(cluster, { parent: '/handler' });
   expect(await getStatusName(clientAddress, '/handler')).toBe('OK');
   cluster.signal(name, 'SIGURG');
   await until(
@@ -117,7 +117,7 @@ test.each([
   async (_, fault) => {
     const { name, clientAddress, pid } = await restartWithFault(fault, 'follower');
     const parent = `/${fault.replace(' ', '-')}`;
-    const fixture = await startRigOn(cluster, { parent, client: connectClient([clientAddress]) });
+    const fixture = await startLoadOn(cluster, { parent, client: connectClient([clientAddress]) });
     cluster.signal(name, 'SIGURG');
     await until(
       () => cluster.member(name).log.includes('afflicted'),
@@ -133,7 +133,7 @@ test.each([
 
 test("A10: an uncaught exception in a member's core event processing stops that member, and the other members keep serving", async () => {
   const { name } = await restartWithFault('core', 'follower');
-  const fixture = await startRigOn(cluster, { parent: '/core' });
+  const fixture = await startLoadOn(cluster, { parent: '/core' });
   cluster.signal(name, 'SIGURG');
   const { code, log } = await waitForExit(cluster, name);
   expect(code).toBe(1);
@@ -145,7 +145,7 @@ test("A10: an uncaught exception in a member's core event processing stops that 
 
 test('A12: a member that fails halfway through applying a write exits and applies it fully after a restart', async () => {
   const { name } = await restartWithFault('apply', 'follower');
-  const fixture = await startRigOn(cluster, { parent: '/half' });
+  const fixture = await startLoadOn(cluster, { parent: '/half' });
   const others = cluster.members.filter((member) => member.name !== name);
   const client = connectClient(others.map(({ clientAddress }) => clientAddress));
   await client.create('/poison', 'whole');
@@ -166,7 +166,7 @@ test("D1: jumps of the leader's wall clock cause no expiry or election, and time
   const { endpoints } = cluster;
   const catalog = await LiveInstances.start({ endpoints, clients: 3, onEnd: onTestFinished });
   await until(() => catalog.registered === 3, 'all are registered');
-  const fixture = await startRigOn(cluster, { parent: '/clock' });
+  const fixture = await startLoadOn(cluster, { parent: '/clock' });
   cluster.signal(name, 'SIGURG');
   await waitForWrites(fixture.load, 500);
   expect(await readMetric(cluster.member(name), 'rollcall_raft_term')).toBe(term);

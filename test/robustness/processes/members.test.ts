@@ -5,11 +5,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
-import { injectFaultFromStart, straceSkipReason } from '../../support/strace.js';
+import type { FaultCluster } from '../../support/fault-injection/cluster.js';
+import {
+  lostSessions,
+  runFaultScenario,
+  startFaultCluster,
+} from '../../support/fault-injection/scenario.js';
+import { injectFaultFromStart, straceSkipReason } from '../../support/fault-injection/strace.js';
 
-function shuffledNames(fixture: Rig): string[] {
+function shuffledNames(fixture: FaultCluster): string[] {
   return fixture.names
     .map((name) => ({ name, sortKey: fixture.random() }))
     .sort((a, b) => a.sortKey - b.sortKey)
@@ -17,7 +21,7 @@ function shuffledNames(fixture: Rig): string[] {
 }
 
 test('A2 client histories stay consistent when one, three and all five members are killed and restart in random order', async () => {
-  const fixture = await startRig({ members: 5 });
+  const fixture = await startFaultCluster({ members: 5 });
   await runFaultScenario(fixture, async (run) => {
     for (const killCount of [1, 3, 5]) {
       const names = shuffledNames(fixture).slice(0, killCount);
@@ -37,7 +41,7 @@ const FILE_SYSCALLS = 'fsync,fdatasync,pwrite64,rename,unlink,ftruncate';
 
 test('A4 a member recovers when it is killed at its n-th file write, sync, rename or removal, for many n', async (context) => {
   if (straceSkipReason !== undefined) context.skip(straceSkipReason);
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   await runFaultScenario(fixture, async (run) => {
     for (let round = 0; round < 12; round++) {
       const name = fixture.names[round % 3]!;
@@ -59,7 +63,7 @@ test('A4 a member recovers when it is killed at its n-th file write, sync, renam
 }, 180_000);
 
 test('A5 a follower that crashes every one to two seconds neither stops the others nor inflates the term', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const history = await runFaultScenario(fixture, async (run) => {
     const [crashingMember] = await fixture.followers();
     const before = await fixture.term();
@@ -76,7 +80,7 @@ test('A5 a follower that crashes every one to two seconds neither stops the othe
 }, 120_000);
 
 test('A7 no session expires when one and then both followers hang, and they catch up after resuming', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const history = await runFaultScenario(fixture, async (run) => {
     const followers = await fixture.followers();
     fixture.pause(followers[0]!);
@@ -94,7 +98,7 @@ test('A7 no session expires when one and then both followers hang, and they catc
 const SUSPEND_MS = 60_000;
 
 test('D3 sessions with a 95 s timeout survive when all members are paused for a minute', async () => {
-  const fixture = await startRig();
+  const fixture = await startFaultCluster();
   const history = await runFaultScenario(
     fixture,
     async (run) => {

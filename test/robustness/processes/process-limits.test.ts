@@ -7,25 +7,25 @@ import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { connect as dial, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   expectAcknowledgedWritesKept,
   expectNoWritesLost,
   findMemberByRole,
   readMetric,
-  startRigOn,
+  startLoadOn,
   waitForExit,
   waitForWrites,
-} from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { faultyMemberLaunch } from '../../support/strace.js';
+} from '../../support/fault-injection/cluster-under-load.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     onEnd: (cleanup) => {
       closeCluster = cleanup;
     },
@@ -52,7 +52,7 @@ test('A13: a member at its file descriptor limit refuses extra clients and keeps
   const checkpoint = () => readMetric(cluster.member(name), 'rollcall_checkpoint_index');
   const sockets = openSockets(clientAddress, 2 * FILES_MAX);
   await until(async () => (await refusedConnectionCount(name)) > 0, 'some are refused');
-  const fixture = await startRigOn(cluster, { parent: '/descriptors' });
+  const fixture = await startLoadOn(cluster, { parent: '/descriptors' });
   const before = await checkpoint();
   await waitForWrites(fixture.load, 300);
   await until(async () => (await checkpoint()) > before, 'checkpoints are taken');
@@ -125,7 +125,7 @@ function tryRemoveCgroup(path: string): boolean {
 test('A9: no write is lost when the leader is throttled to a tenth of a CPU', async (context) => {
   skipIfMissing(context, cpuMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
-  const fixture = await startRigOn(cluster, { parent: '/slow' });
+  const fixture = await startLoadOn(cluster, { parent: '/slow' });
   confineToCgroup(CPU_CGROUP, pid!, { 'cpu.cfs_period_us': 100_000, 'cpu.cfs_quota_us': 10_000 });
   await waitForWrites(fixture.load, 200);
   await cluster.restart(name);
@@ -135,7 +135,7 @@ test('A9: no write is lost when the leader is throttled to a tenth of a CPU', as
 test('A9: no acknowledged write is lost when the leader is killed for exceeding its memory limit', async (context) => {
   skipIfMissing(context, memoryMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
-  const fixture = await startRigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
+  const fixture = await startLoadOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
   confineToCgroup(MEMORY_CGROUP, pid!, { 'memory.limit_in_bytes': 8 * 1024 * 1024 });
   expect((await waitForExit(cluster, name)).signal).toBe('SIGKILL');
   await waitForWrites(fixture.load, 20);

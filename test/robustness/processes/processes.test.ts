@@ -4,14 +4,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario } from '../../support/rig-scenario.js';
+import { FaultCluster } from '../../support/fault-injection/cluster.js';
+import { lostSessions, runFaultScenario } from '../../support/fault-injection/scenario.js';
 
 const cleanups: (() => Promise<void>)[] = [];
-let fixture: Rig;
+let fixture: FaultCluster;
 
 beforeAll(async () => {
-  fixture = await Rig.start({ onEnd: (close) => void cleanups.push(close) });
+  fixture = await FaultCluster.start({ onEnd: (close) => void cleanups.push(close) });
 }, 120_000);
 
 afterAll(async () => {

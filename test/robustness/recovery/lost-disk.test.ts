@@ -7,23 +7,23 @@ import { cpSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { freePorts } from '../../support/ports.js';
-import { exitMessage, normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { exitMessage, normalizeOutput } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
+import { freePorts } from '../../support/network/ports.js';
+import { Processes } from '../../support/system/processes.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
-async function startCluster(): Promise<{ cluster: TestCluster; client: Client }> {
-  const cluster = await TestCluster.start({ logLevel: 'info' });
+async function startCluster(): Promise<{ cluster: ProcessCluster; client: Client }> {
+  const cluster = await ProcessCluster.start({ logLevel: 'info' });
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   return { cluster, client };
 }
 
-function createCli(cluster: TestCluster): Processes {
+function createCli(cluster: ProcessCluster): Processes {
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;
   onTestFinished(() => processes.stopAll());

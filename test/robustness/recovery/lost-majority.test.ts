@@ -6,14 +6,18 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { exitMessage, extractNumbers, normalizeOutput } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import {
+  exitMessage,
+  extractNumbers,
+  normalizeOutput,
+} from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Processes } from '../../support/system/processes.js';
 
 test('H16: a cluster recovers from one disk, regains three voters, and rejects a member from before the recovery', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   await client.put('/kept', 'value');

@@ -9,7 +9,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { EXIT } from '../../../src/cli/errors.js';
 import type { Client } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
+import { TreeMirror } from '../../support/assertions/tree-mirror.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { connectClient } from '../../support/fault-injection/cluster-under-load.js';
 import {
   formatSeconds,
   printProgress,
@@ -18,12 +20,10 @@ import {
   seed,
   summarizeDurations,
   until,
-} from '../../support/drill.js';
-import { connectClient } from '../../support/fault-rig.js';
-import { LiveInstances } from '../../support/live-instances.js';
-import { createSeededRandom } from '../../support/proxy.js';
-import { TreeMirror } from '../../support/tree-mirror.js';
-import { WriteLoad } from '../../support/write-load.js';
+} from '../../support/fault-injection/drill.js';
+import { createSeededRandom } from '../../support/fault-injection/tcp-proxy.js';
+import { LiveInstances } from '../../support/load/live-instances.js';
+import { WriteLoad } from '../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const INITIAL_MEMBERS = ['r1', 'r2', 'r3'];
@@ -49,7 +49,7 @@ interface WritePause {
 }
 
 interface Drill {
-  readonly cluster: TestCluster;
+  readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly load: WriteLoad;
   readonly catalog: LiveInstances;
@@ -85,7 +85,7 @@ test('H5 growing to five members, replacing every disk and shrinking to three lo
 }, 900_000);
 
 async function startDrill(): Promise<Drill> {
-  const cluster = await TestCluster.create({ members: 5, initialMembers: 3, logLevel: 'info' });
+  const cluster = await ProcessCluster.create({ members: 5, initialMembers: 3, logLevel: 'info' });
   for (const name of INITIAL_MEMBERS) cluster.start(name);
   await Promise.all(INITIAL_MEMBERS.map((name) => cluster.untilReady(name)));
   const { endpoints } = cluster;

@@ -6,15 +6,15 @@
 import { renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TestCluster } from '../../support/cluster.js';
-import { until } from '../../support/drill.js';
-import { mentioning } from '../../support/errors.js';
-import { logEvents } from '../../support/process-output.js';
-import { Processes } from '../../support/processes.js';
-import { WriteLoad } from '../../support/write-load.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { logEvents } from '../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../support/load/write-load.js';
+import { Processes } from '../../support/system/processes.js';
 
 test('a new member joins the restored cluster once the last member of the old cluster has stopped', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
@@ -38,7 +38,7 @@ test('a new member joins the restored cluster once the last member of the old cl
 }, 180_000);
 
 test('H14: connected clients keep working through two restores, and members of the old cluster are rejected', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());

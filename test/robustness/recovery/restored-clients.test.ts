@@ -10,12 +10,12 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { TestCluster } from '../../support/cluster.js';
-import { recordMeasurement, until } from '../../support/drill.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
 import { startServer } from '../../support/integrations/http/support.js';
-import { Program } from '../../support/languages.js';
-import { Processes } from '../../support/processes.js';
-import { connectRaw } from '../../support/raw-stream.js';
+import { connectRaw } from '../../support/protocols/grpc/raw-stream.js';
+import { Program } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 
 const ZOOKEEPER_WRITER = fileURLToPath(
   new URL('../../support/programs/zookeeper/writes.mjs', import.meta.url),
@@ -102,7 +102,7 @@ function setOverGrpc(address: string): () => Promise<number> {
 }
 
 test('H14: across two restores of one backup, no revision, zxid or fencing token repeats and no service call fails', async () => {
-  const cluster = await TestCluster.start({ zookeeper: true });
+  const cluster = await ProcessCluster.start({ zookeeper: true });
   const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());

@@ -6,15 +6,19 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { waitUntilSafeToRestart } from '../../../src/cli/commands/status.js';
+import { waitUntilSafeToRestart } from '../../../src/cli/commands/status/command.js';
 import type { Client } from '../../../src/client/index.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import type { History } from '../../sim/checkers/history.js';
-import { type LaunchOptions, MAIN } from '../../support/cluster.js';
-import { newerBuildPatches } from '../../support/patched-build.js';
-import { exitMessage, extractNumbers } from '../../support/process-output.js';
-import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
+import { exitMessage, extractNumbers } from '../../support/assertions/process-output.js';
+import { newerBuildPatches } from '../../support/clusters/patched-build.js';
+import { type LaunchOptions, MAIN } from '../../support/clusters/processes.js';
+import type { FaultCluster } from '../../support/fault-injection/cluster.js';
+import {
+  lostSessions,
+  runFaultScenario,
+  startFaultCluster,
+} from '../../support/fault-injection/scenario.js';
 
 /**
  * A lighter load than in the other fault tests, because each member restarts several times and
@@ -29,10 +33,10 @@ const QUOTA_COMMAND = ['tree', 'quota', '/', '--nodes', '1000000'];
 
 /** Performs the operator's steps of a rolling upgrade. */
 class Upgrader {
-  readonly #rig: Rig;
+  readonly #rig: FaultCluster;
   readonly #client: Client;
 
-  constructor(rig: Rig) {
+  constructor(rig: FaultCluster) {
     this.#rig = rig;
     this.#client = rig.connectDirectly();
   }
@@ -69,7 +73,7 @@ function listFailures({ operations }: History): string[] {
 }
 
 test('H11, H12: a rolling upgrade and rollback lose no request, and rollback is refused after `rollcall upgrade`', async () => {
-  const rig = await startRig();
+  const rig = await startFaultCluster();
   const upgrader = new Upgrader(rig);
   const scenario = async () => {
     const [firstFollower, secondFollower] = (await rig.followers()) as [string, string];

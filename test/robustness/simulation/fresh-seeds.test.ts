@@ -3,7 +3,7 @@
  * tests already cover.
  */
 import { test } from 'vitest';
-import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
 const SEED_COUNT = 200;

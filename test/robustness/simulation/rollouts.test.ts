@@ -3,13 +3,13 @@
  * correct versions.
  */
 import { expect, test } from 'vitest';
-import { recordMeasurement, scaled, seed } from '../../support/drill.js';
+import { recordMeasurement, scaled, seed } from '../../support/fault-injection/drill.js';
 import {
   CORRECT_SCENARIOS,
   FAULTY_SCENARIOS,
   type Scenario,
   simulate,
-} from '../../support/rollout-model.js';
+} from '../../support/simulation/rollout-model.js';
 
 const TIMEOUT_MS = 900_000;
 

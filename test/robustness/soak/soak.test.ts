@@ -3,7 +3,7 @@
  * the simulator's checkers.
  */
 import { test } from 'vitest';
-import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
 test('a real cluster violates no consistency guarantee during three minutes of random faults', {

@@ -10,12 +10,12 @@ import { afterEach, expect, test } from 'vitest';
 import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
-import { divergeState } from '../../support/diverge.js';
-import { redact } from '../../support/redact.js';
+import { redact } from '../../support/assertions/redact.js';
+import { divergeState } from '../../support/fault-injection/diverge.js';
 import {
-  type Cluster,
   countLogged,
   getCore,
+  type InProcessCluster,
   startCluster,
   stopFollower,
   until,
@@ -127,7 +127,7 @@ async function diverge(config: MemberConfig): Promise<string> {
   }
 }
 
-async function expectRecovery(cluster: Cluster, config: MemberConfig): Promise<void> {
+async function expectRecovery(cluster: InProcessCluster, config: MemberConfig): Promise<void> {
   const { running } = cluster;
   const others = [...running.values()];
   await write(others[0]!, '/meanwhile');

@@ -14,8 +14,8 @@ import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } from 'vitest';
 import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../../src/storage/level/verify-checksums.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import { redact } from '../../support/assertions/redact.js';
 import { collectRows } from '../../support/contract/state-database.js';
-import { redact } from '../../support/redact.js';
 import {
   encodeAddedTables,
   encodeFragment,

@@ -16,7 +16,7 @@ import {
 } from '../../sim/faults/disk.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
-import { redact } from '../../support/redact.js';
+import { redact } from '../../support/assertions/redact.js';
 
 /**
  * Member settings that checkpoint often and keep the log short, so that injected faults hit stored

@@ -5,7 +5,7 @@
  */
 import { STEP_CHECKS } from '../checkers/steps.js';
 import { clientNetOf, PRODUCTION_KEEPALIVE } from '../clients/net/client-net.js';
-import { Cluster } from '../cluster.js';
+import { SimulatedCluster } from '../cluster.js';
 import type { StepCheck } from '../interfaces.js';
 import { drawStormSwarm } from '../swarm.js';
 import { Trace } from '../trace.js';
@@ -41,7 +41,7 @@ const LONG_FLOOD_ONE_IN = 8;
 const FLOOD_ONE_IN = 3;
 
 export class StormSimulation {
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #checks: readonly StepCheck[];
   readonly #faults: StormFaults;
@@ -56,7 +56,7 @@ export class StormSimulation {
 
   constructor(seed: number) {
     const world = new World(seed);
-    const cluster = new Cluster(world, drawStormSwarm(world));
+    const cluster = new SimulatedCluster(world, drawStormSwarm(world));
     clientNetOf(cluster).keepalive = PRODUCTION_KEEPALIVE;
     this.#cluster = cluster;
     this.#random = world.stream('storm');
@@ -67,7 +67,7 @@ export class StormSimulation {
     this.#writes = new WriteChecker(cluster);
   }
 
-  async run(): Promise<Cluster> {
+  async run(): Promise<SimulatedCluster> {
     await this.#startFleet();
     this.#load.calibrate();
     this.#isRecovering = false;

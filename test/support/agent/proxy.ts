@@ -12,8 +12,8 @@ import { getRuntime } from '../../../src/agent/proxy/runtime.js';
 import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, Instance } from '../../../src/client/index.js';
 import { TestTime } from '../client/test-time.js';
-import { until } from '../drill.js';
-import { startTestCluster } from '../test-cluster.js';
+import { startTestCluster } from '../clusters/in-process.js';
+import { until } from '../fault-injection/drill.js';
 
 export type ProxyFixture = Awaited<ReturnType<typeof startProxyFixture>>;
 type RegisterOptions = NonNullable<Parameters<Client['register']>[2]>;

@@ -11,9 +11,9 @@ import type { HostCaller, ManagedRegistration } from '../../../src/api/managed-i
 import { connectInternal } from '../../../src/client/connect.js';
 import type { ClientOptions } from '../../../src/client/index.js';
 import { FIELD_DEFAULTS } from '../../../src/model/instance.js';
-import { FastForwardClock } from '../fast-forward-clock.js';
-import { temporaryDirectory } from '../temporary-directory.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { temporaryDirectory } from '../runner/temporary-directory.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
+import { FastForwardClock } from '../time/fast-forward-clock.js';
 
 export const HOUR_MS = 3_600_000;
 

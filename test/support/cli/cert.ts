@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { CertificateDir } from '../credentials.js';
+import { CertificateDir } from '../security/credentials.js';
 
 /** Call at the top level of a test file. Creates a CA and the certificate of member r1. */
 export function setUpCertCommand() {

@@ -1,6 +1,9 @@
 /** Runs `watchService` over a real `Discovery`, whose watch, reads and clock the test controls. */
 
-import { type ServiceUpdate, watchService } from '../../../src/cli/watch/service-updates.js';
+import {
+  type ServiceUpdate,
+  watchService,
+} from '../../../src/cli/commands/watch/service-updates.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { ServiceDiscovery } from '../../../src/client/discovery/discovery.js';

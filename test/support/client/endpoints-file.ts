@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished, vi } from 'vitest';
 import { findEndpoints } from '../../../src/client/find-endpoints.js';
-import { temporaryDirectory } from '../temporary-directory.js';
+import { temporaryDirectory } from '../runner/temporary-directory.js';
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:8655';
 

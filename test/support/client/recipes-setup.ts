@@ -10,7 +10,7 @@ import type { Client, SessionOptions } from '../../../src/client/index.js';
 import { type RecipeDeps, SharedSession } from '../../../src/client/recipes/shared-session.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 /** The shortest session timeout that the cluster allows. */
 export const SHORT_SESSION_TIMEOUT_MS = 2_000;

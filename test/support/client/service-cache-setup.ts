@@ -7,7 +7,7 @@ import { markAsSuspect } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
-import { instanceNode } from '../instance.js';
+import { instanceNode } from '../builders/instance.js';
 import { TestTime } from './test-time.js';
 
 export interface PendingRead {

@@ -19,11 +19,11 @@ import { startXdsServer } from '../../../src/protocols/xds/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
-import { connect } from '../client.js';
-import { FastForwardClock } from '../fast-forward-clock.js';
-import { freePorts } from '../ports.js';
+import { connect } from '../client/connect.js';
+import { freePorts } from '../network/ports.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
+import { FastForwardClock } from '../time/fast-forward-clock.js';
 import type { Endpoint, Listeners, Reader, View } from './readers.js';
 import { type ManagedStep, SITUATIONS, type Situation } from './situations.js';
 

@@ -16,11 +16,11 @@ import { ChangeType, Consistency, type Instance, InstanceState } from '../../../
 import { isRollcallError } from '../../../src/model/errors.js';
 import { ADS_SERVICE, TYPE_URLS, xdsCodec } from '../../../src/protocols/xds/schema.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { connect } from '../client.js';
+import { connect } from '../client/connect.js';
 import { createDnsClient } from '../protocols/dns/query.js';
 import { callOn } from '../protocols/grpc/harness.js';
 import { EventStream } from '../protocols/http/harness.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { ServiceCache } from './service-cache.js';
 
 /** HOST:PORT of each listener of one member. */

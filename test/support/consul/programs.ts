@@ -6,8 +6,8 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { install } from '../install.js';
-import { hasCommand } from '../languages.js';
+import { install } from '../system/install.js';
+import { hasCommand } from '../system/languages.js';
 
 const run = promisify(execFile);
 const SOURCES = fileURLToPath(new URL('../programs/consul', import.meta.url));

@@ -1,8 +1,8 @@
 /** Installs and starts a real Consul: the last freely licensed version on conda-forge. */
 import { onTestFinished } from 'vitest';
-import { until } from '../drill.js';
-import { Program } from '../languages.js';
-import { freePorts } from '../ports.js';
+import { until } from '../fault-injection/drill.js';
+import { freePorts } from '../network/ports.js';
+import { Program } from '../system/languages.js';
 import { type CommandOrReason, installFromConda, tryInstall } from './programs.js';
 
 export function installConsul(dir: string): Promise<CommandOrReason> {

@@ -3,7 +3,7 @@
  * them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatSeconds, recordMeasurement, until } from '../drill.js';
+import { formatSeconds, recordMeasurement, until } from '../fault-injection/drill.js';
 import type { ConsulWatcher } from './watchers.js';
 
 const POLL_MS = 200;

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Program } from '../languages.js';
+import { Program } from '../system/languages.js';
 import type { Programs } from './programs.js';
 
 export interface ConsulWatcher {

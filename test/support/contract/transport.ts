@@ -26,7 +26,7 @@ import type {
   Transport,
   TransportHandler,
 } from '../../../src/transport/transport.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 export const CLUSTER = asClusterId('c'.repeat(32));
 const CLUSTER_EPOCH = initialEpoch(CLUSTER);

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
-import { MAIN, TestCluster, type TestClusterOptions } from '../cluster.js';
-import { startTestCluster } from '../test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { startTestCluster } from '../clusters/in-process.js';
+import { MAIN, ProcessCluster, type TestClusterOptions } from '../clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 /** The state of the running `describeSecured` suite, if there is one. */
 let securedSuite: { clusterCount: number } | undefined;
@@ -105,7 +105,7 @@ export class DocsCluster {
   }
 }
 
-export type DocsMembers = DocsCluster & { readonly processes: TestCluster };
+export type DocsMembers = DocsCluster & { readonly processes: ProcessCluster };
 
 /** Starts one member, which runs in this process if the cluster is open. Close it after use. */
 export async function startDocsCluster(): Promise<DocsCluster> {
@@ -118,7 +118,7 @@ export async function startDocsCluster(): Promise<DocsCluster> {
 export async function startDocsMembers(options: TestClusterOptions = {}): Promise<DocsMembers> {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-docs-'));
   const flags = isSecured() ? ['--tls-dir', join(dir, 'certs')] : [];
-  const processes = await TestCluster.create({ members: 1, ...options, flags, onEnd: () => {} });
+  const processes = await ProcessCluster.create({ members: 1, ...options, flags, onEnd: () => {} });
   const stop = async () => {
     await processes.close();
     rmSync(dir, { recursive: true });
@@ -141,12 +141,12 @@ function createClientOptions(caFile: string | undefined, token?: string): Client
   return { tls, token, timeoutMs: WAIT_TIMEOUT_MS };
 }
 
-async function createCertificates(dir: string, { members }: TestCluster): Promise<void> {
+async function createCertificates(dir: string, { members }: ProcessCluster): Promise<void> {
   for (const args of [['init'], ...members.map(({ name }) => ['member', name])])
     await promisify(execFile)(process.execPath, [MAIN, 'cert', ...args], { cwd: dir });
 }
 
-async function enforceAccessControl(dir: string, { endpoints }: TestCluster): Promise<Security> {
+async function enforceAccessControl(dir: string, { endpoints }: ProcessCluster): Promise<Security> {
   await using anonymous = connect(endpoints, createClientOptions(getCaFile(dir)));
   const adminToken = await anonymous.admin.access.createToken('root', { roles: ['admin'] });
   await using admin = connect(endpoints, createClientOptions(getCaFile(dir), adminToken));

@@ -9,8 +9,8 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { MAIN, type TestClusterOptions } from '../cluster.js';
-import { temporaryDirectory } from '../temporary-directory.js';
+import { MAIN, type TestClusterOptions } from '../clusters/processes.js';
+import { temporaryDirectory } from '../runner/temporary-directory.js';
 import { type DocsMembers, isSecured, startDocsMembers } from './cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));

@@ -5,7 +5,7 @@
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { RUN, type RunResult, runSeed, type Scenario } from '../../sim/run.js';
-import { type SimulationPlan, SimulationTally } from '../simulation-tally.js';
+import { type SimulationPlan, SimulationTally } from '../simulation/tally.js';
 
 const PROGRESS_MS = 10_000;
 const VIOLATIONS_SHOWN_MAX = 5;

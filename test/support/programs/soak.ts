@@ -10,10 +10,10 @@ import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { type ResourceUsage, Rig } from '../rig.js';
-import { Nemesis } from '../rig-nemesis.js';
-import { collectViolations, RigRun, type RunResult } from '../rig-run.js';
-import { type BaseState, EMPTY_BASE } from '../rig-truth.js';
+import { FaultCluster, type ResourceUsage } from '../fault-injection/cluster.js';
+import { Nemesis } from '../fault-injection/nemesis.js';
+import { collectViolations, RigRun, type RunResult } from '../fault-injection/run.js';
+import { type BaseState, EMPTY_BASE } from '../fault-injection/truth.js';
 
 interface SoakOptions {
   readonly minutes: number;
@@ -51,7 +51,7 @@ const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
 class SoakTest {
   readonly #options: SoakOptions;
-  readonly #rig: Rig;
+  readonly #rig: FaultCluster;
   readonly #faultCounts = new Map<string, number>();
   readonly #outcomeCounts = new Map<string, number>();
   readonly #samples = new Map<string, Sample[]>();
@@ -61,7 +61,7 @@ class SoakTest {
   #operationCount = 0;
   #eventCount = 0;
 
-  constructor(options: SoakOptions, rig: Rig) {
+  constructor(options: SoakOptions, rig: FaultCluster) {
     this.#options = options;
     this.#rig = rig;
   }
@@ -247,7 +247,11 @@ async function main(): Promise<void> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => void close().then(() => process.exit(2)));
   try {
-    const rig = await Rig.start({ members, seed, onEnd: (end) => void cleanups.push(end) });
+    const rig = await FaultCluster.start({
+      members,
+      seed,
+      onEnd: (end) => void cleanups.push(end),
+    });
     const hasPassed = await new SoakTest({ minutes, seed, members }, rig).run();
     process.exitCode = hasPassed ? 0 : 1;
   } finally {

@@ -1,7 +1,7 @@
 /** A minimal JSON client for the Eureka API, and a member to run it against. */
 import { onTestFinished } from 'vitest';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { connect } from '../client.js';
+import { connect } from '../client/connect.js';
 import { Harness } from './grpc/harness.js';
 
 export interface InstanceInfo extends Readonly<Record<string, unknown>> {

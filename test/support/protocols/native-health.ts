@@ -6,7 +6,7 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connect } from '../client.js';
+import { connect } from '../client/connect.js';
 import { Harness } from './grpc/harness.js';
 
 const LISTENERS = {

@@ -10,8 +10,8 @@ import { type MemberConfig, type RunningMember, startMember } from '../../../src
 import type { Member } from '../../../src/server/member.js';
 import type { Delivery } from '../../../src/server/member-api.js';
 import type { Core } from '../../../src/server/member-core.js';
-import { freePorts } from '../ports.js';
-import { WAIT_TIMEOUT_MS } from '../timeouts.js';
+import { freePorts } from '../network/ports.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 const TUNING = { checkpointEntries: 20, checkpointIntervalMs: 100, logRetainedBytes: 0 };
 
@@ -31,14 +31,14 @@ interface LogLine {
   readonly text: string;
 }
 
-export interface Cluster {
+export interface InProcessCluster {
   readonly configs: readonly MemberConfig[];
   readonly running: Map<string, RunningMember>;
   /** The warnings and errors of all members. */
   readonly logLines: LogLine[];
 }
 
-export async function startCluster(options: ClusterOptions): Promise<Cluster> {
+export async function startCluster(options: ClusterOptions): Promise<InProcessCluster> {
   const logLines: LogLine[] = [];
   const configs = await createConfigs(logLines, options);
   const running = new Map<string, RunningMember>();
@@ -55,7 +55,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
 export async function stopFollower({
   configs,
   running,
-}: Cluster): Promise<{ config: MemberConfig }> {
+}: InProcessCluster): Promise<{ config: MemberConfig }> {
   const follower = [...running].find(([, { service }]) => {
     return service.status().self.role === 'follower';
   })!;
@@ -93,7 +93,11 @@ async function createConfigs(
   );
 }
 
-export function countLogged({ logLines }: Cluster, member: string, event: LogEvent): number {
+export function countLogged(
+  { logLines }: InProcessCluster,
+  member: string,
+  event: LogEvent,
+): number {
   return logLines.filter((line) => line.member === member && line.event === event).length;
 }
 

@@ -30,7 +30,7 @@ import {
 } from '../../../src/model/id-types.js';
 import type { AclEntry, QuotaLimits } from '../../../src/model/node.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
-import { spec } from '../instance.js';
+import { spec } from '../builders/instance.js';
 
 export const MEMBER = asMemberId('00000000000000aa');
 export const START_TIME_MS = 1_790_000_000_000;

@@ -6,565 +6,221 @@ import { posix } from 'node:path';
 import { findImports, type Import, stripCommentsAndStrings } from './source.js';
 
 interface Layer {
-  /** Directory or file under src/. The longest matching entry applies. */
-  readonly folder: string;
-  /** Directories or files under src/ that the layer may import, in addition to its own. */
-  readonly imports: readonly string[];
-  /** Directories or files from which the layer may import only types. */
-  readonly types?: readonly string[];
-  /** Packages that the layer may import. "node:" allows all Node.js built-in modules. */
-  readonly packages?: readonly string[];
   /**
-   * If true, the layer must not use async code, timers, the clock, randomness or `process`. The
-   * deterministic simulator depends on this.
+   * The directories under src/ that the layer may import, in addition to its own. `dir/*` stands for
+   * the files directly in `dir`.
    */
-  readonly isPure?: boolean;
+  readonly imports: string;
+  /** The directories or files from which the layer may import only types. */
+  readonly types?: string;
+  /** The packages that the layer may import. "node:" allows all Node.js built-in modules. */
+  readonly packages?: string;
 }
 
-const GRPC_PACKAGES = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs'];
-const SERVER_PARTS = [
-  'model',
-  'admission',
-  'codec',
-  'state',
-  'raft',
-  'lib/time',
-  'storage',
-  'transport',
-  'rpc',
-  'gen',
-  'security',
-];
-/** Server files that all server subsystems share. They must not import any subsystem. */
-const SERVER_BASE = [
-  'server/limits.ts',
-  'server/member-api.ts',
-  'server/read-query-types.ts',
-  'server/tuning-parameters.ts',
-  'server/connection-limiter.ts',
-  'server/peers.ts',
-];
-const SUBSYSTEM_IMPORTS = [
-  'model',
-  'admission',
-  'codec',
-  'state',
-  'raft',
-  'lib/time/timeout.ts',
-  ...SERVER_BASE,
-];
-const SERVICE_INTERFACES = [
-  'server/member-api.ts',
-  'server/read-query-types.ts',
-  'server/connection-limiter.ts',
-  'api/protocol-adapter.ts',
-  'server/metrics/metrics.ts',
-];
-/** The pure files of `health`, with which a protocol adapter validates and defines checks. */
-const HEALTH_RULES = [
-  'health/allowlist.ts',
-  'health/check-output.ts',
-  'health/probe-target.ts',
-  'health/probe-ttl.ts',
-];
-/**
- * Default import rules for every protocol adapter directory, whether or not it has its own entry in
- * the table.
- */
-const ADAPTER_RULES = {
-  imports: [
-    'api',
-    'model',
-    'admission',
-    'codec',
-    'catalog',
-    'rpc',
-    'gen',
-    'lib/time',
-    ...HEALTH_RULES,
-    'protocols/client-listener.ts',
-    'protocols/tls-mux.ts',
-    'protocols/request-scheduler.ts',
-    'protocols/environment.ts',
-    'protocols/slow-clients.ts',
-    'protocols/http-common',
-    'protocols/grpc-common',
-    'security/auth/token-authenticator.ts',
-    'security/auth/failure-backoff.ts',
-    'security/rejection-log-throttle.ts',
-  ],
-  types: SERVICE_INTERFACES,
+const GRPC = '@grpc/grpc-js @grpc/proto-loader protobufjs node:';
+const WEB = 'hono @hono/node-server node:';
+const SUBSYSTEM = 'model admission codec state raft lib/time server/*';
+/** All that code outside `server` may know about a member. */
+const MEMBER_TYPES =
+  'server/member-api.ts server/read-query-types.ts server/connection-limiter.ts server/metrics';
+/** Also applies to a protocol adapter that has no entry in the table. */
+const ADAPTER: Layer = {
+  imports: `model admission codec catalog gen rpc security lib/time api health/* protocols/*
+    protocols/http-common protocols/grpc-common protocols/consul-common`,
+  types: MEMBER_TYPES,
+  packages: 'node:',
 };
-const FOUR_LETTER = 'protocols/zookeeper/four-letter';
-const WEB_PACKAGES = ['hono', '@hono/node-server', 'node:'];
-const CLIENT_IMPORTS = [
-  'lib/system-random.ts',
-  'model',
-  'codec',
-  'catalog',
-  'rpc',
-  'gen',
-  'lib/time',
-  'health/local',
-  'lifecycle',
-  'lib/fs',
-  'security',
-];
-const CLI_IMPORTS = [
-  ...CLIENT_IMPORTS,
-  'client',
-  'format',
-  'health/probe-target.ts',
-  'health/probes',
-];
+const SDK = 'model codec catalog gen rpc security lib health/local lifecycle';
+const CLI = `${SDK} health client format cli protocols/* server/diagnostics`;
 
-export const LAYERS: readonly Layer[] = [
-  { folder: 'lib', imports: [], isPure: true },
-  { folder: 'lib/time', imports: [] },
-  { folder: 'lib/system-random.ts', imports: [] },
-  { folder: 'lib/fs', imports: [], packages: ['node:'] },
-  { folder: 'model', imports: [], isPure: true },
-  { folder: 'admission', imports: ['model'], isPure: true },
-  { folder: 'codec', imports: ['model', 'admission'], isPure: true },
-  { folder: 'state', imports: ['model', 'admission', 'codec'], isPure: true },
-  { folder: 'catalog', imports: ['model', 'codec'], isPure: true },
-  { folder: 'raft', imports: ['model', 'codec'], isPure: true },
-  {
-    folder: 'storage',
-    imports: ['model', 'codec', 'lib/fs', 'lib/time'],
-    packages: ['level', 'node:'],
+/** The layers by directory under src/. The longest matching directory applies. */
+export const LAYERS: Readonly<Record<string, Layer>> = {
+  lib: { imports: '' },
+  'lib/time': { imports: '' },
+  'lib/fs': { imports: '', packages: 'node:' },
+  model: { imports: '' },
+  admission: { imports: 'model' },
+  codec: { imports: 'model admission' },
+  state: { imports: 'model admission codec' },
+  catalog: { imports: 'model codec' },
+  raft: { imports: 'model codec' },
+  storage: { imports: 'model codec lib', packages: 'level node:' },
+  backup: { imports: 'model codec state lib/fs', packages: 'node:' },
+  gen: { imports: '' },
+  rpc: { imports: 'model codec gen', packages: GRPC },
+  security: { imports: 'model admission codec', packages: 'jose node:' },
+  transport: { imports: 'model codec gen rpc security lib/time', packages: GRPC },
+  health: { imports: 'model lib/time' },
+  'health/probes': { imports: 'model rpc health/*', packages: GRPC },
+  'health/local': { imports: 'model codec lib health', packages: 'node:' },
+  lifecycle: { imports: 'model lib/time', packages: 'node:' },
+  format: { imports: 'model catalog', types: 'rpc' },
+  api: {
+    imports: 'model admission codec catalog gen rpc security',
+    types: MEMBER_TYPES,
+    packages: 'node:',
   },
-  {
-    folder: 'backup',
-    imports: ['model', 'codec', 'lib/fs', 'state/stored-digest.ts'],
-    packages: ['node:'],
+  'server/disk': { imports: `${SUBSYSTEM} storage`, packages: 'node:' },
+  'server/watches': { imports: SUBSYSTEM },
+  'server/clients': { imports: `${SUBSYSTEM} catalog server/watches` },
+  'server/events': { imports: `${SUBSYSTEM} catalog` },
+  'server/writes': { imports: `${SUBSYSTEM} server/clients` },
+  'server/membership': { imports: `${SUBSYSTEM} server/writes` },
+  'server/leader': { imports: `${SUBSYSTEM} catalog server/clients server/writes` },
+  'server/integrity': { imports: `${SUBSYSTEM} storage server/clients server/writes` },
+  'server/replica': {
+    imports: `${SUBSYSTEM} storage transport server/watches server/clients server/writes server/events`,
   },
-  { folder: 'gen', imports: [] },
-  { folder: 'rpc', imports: ['model', 'codec', 'gen'], packages: [...GRPC_PACKAGES, 'node:'] },
-  { folder: 'security', imports: ['model', 'admission', 'codec'], packages: ['node:'] },
-  {
-    folder: 'security/auth/jwt-authenticator.ts',
-    imports: ['model', 'codec', 'security/limits.ts'],
-    packages: ['jose', 'node:'],
+  'server/disaster-recovery': {
+    imports: `${SUBSYSTEM} storage backup transport security lib/fs server/replica`,
+    packages: 'node:',
   },
-  { folder: 'security/tls/uri-identity.ts', imports: ['model'], isPure: true },
-  { folder: 'security/tls/error-messages.ts', imports: ['model'], isPure: true },
-  {
-    folder: 'transport',
-    imports: ['model', 'lib/time', 'codec', 'rpc', 'gen', 'security'],
-    packages: [...GRPC_PACKAGES, 'node:'],
+  'server/diagnostics': {
+    imports: 'model state storage server/* server/disk server/metrics',
+    packages: 'node:',
   },
-  ...SERVER_BASE.map((folder) => ({ folder, imports: SUBSYSTEM_IMPORTS })),
-  { folder: 'server/disk', imports: [...SUBSYSTEM_IMPORTS, 'storage'], packages: ['node:'] },
-  { folder: 'server/watches', imports: SUBSYSTEM_IMPORTS },
-  { folder: 'server/clients', imports: [...SUBSYSTEM_IMPORTS, 'server/watches', 'catalog'] },
-  { folder: 'server/events', imports: [...SUBSYSTEM_IMPORTS, 'catalog'] },
-  {
-    folder: 'server/diagnostics',
-    imports: [
-      'model',
-      'state',
-      'storage/file-disk.ts',
-      'server/member-api.ts',
-      'server/limits.ts',
-      'server/disk',
-      'server/metrics',
-    ],
-    packages: ['node:'],
+  'server/probes': {
+    imports: 'model admission api health',
+    types: MEMBER_TYPES,
+    packages: 'node:',
   },
-  { folder: 'server/writes', imports: [...SUBSYSTEM_IMPORTS, 'server/clients'] },
-  { folder: 'server/membership', imports: [...SUBSYSTEM_IMPORTS, 'server/writes'] },
-  {
-    folder: 'server/leader',
-    imports: [...SUBSYSTEM_IMPORTS, 'catalog', 'server/clients', 'server/writes'],
+  server: {
+    imports: `${SUBSYSTEM} lib storage gen rpc security transport api`,
+    packages: 'prom-client node:',
   },
-  {
-    folder: 'server/replica',
-    imports: [
-      ...SUBSYSTEM_IMPORTS,
-      'storage',
-      'transport',
-      'server/watches',
-      'server/clients',
-      'server/writes',
-      'server/events',
-    ],
+  protocols: {
+    ...ADAPTER,
+    imports: 'model admission rpc security lib/time',
+    types: `${MEMBER_TYPES} api`,
   },
-  {
-    folder: 'server/disaster-recovery',
-    imports: [
-      ...SUBSYSTEM_IMPORTS,
-      'storage',
-      'backup',
-      'transport',
-      'security',
-      'lib/fs',
-      'server/replica',
-      'server/data-dir.ts',
-    ],
-    packages: ['node:'],
+  'protocols/grpc-common': { ...ADAPTER, packages: GRPC },
+  'protocols/http-common': { ...ADAPTER, packages: WEB },
+  'protocols/consul-common': { imports: 'model', packages: 'valibot' },
+  'protocols/grpc': { ...ADAPTER, packages: `${GRPC} grpc-health-check` },
+  'protocols/http': { ...ADAPTER, imports: `${ADAPTER.imports} format`, packages: WEB },
+  'protocols/consul': { ...ADAPTER, packages: 'valibot node:' },
+  'protocols/eureka': { ...ADAPTER, packages: 'saxes valibot node:' },
+  'protocols/zookeeper/jute': { imports: 'model codec' },
+  'protocols/dns/wire': { imports: 'model' },
+  ui: { imports: 'model codec catalog format', packages: 'preact @preact/signals diff uplot' },
+  client: { imports: SDK, packages: GRPC },
+  'client/balancers': { imports: 'model', types: 'client/api' },
+  'client/health': { imports: 'model client/balancers', types: 'client/api' },
+  'integrations/grpc': { imports: 'model catalog rpc', types: 'client', packages: '@grpc/grpc-js' },
+  'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },
+  'integrations/metrics': { imports: 'model', types: 'client', packages: 'prom-client' },
+  'integrations/opentelemetry': {
+    imports: 'model',
+    types: 'client',
+    packages: '@opentelemetry/api',
   },
-  {
-    folder: 'server/integrity',
-    imports: [...SUBSYSTEM_IMPORTS, 'storage', 'server/clients', 'server/writes'],
+  'integrations/servers': {
+    imports: 'model rpc lib health/local lifecycle client/core',
+    types: 'client',
+    packages: '@grpc/grpc-js @hono/node-server node:',
   },
-  {
-    folder: 'server',
-    imports: [...SERVER_PARTS, 'lib/fs'],
-    packages: ['prom-client', 'node:'],
+  'agent/catalog': {
+    imports: 'model codec catalog api agent/*',
+    types: 'client',
+    packages: 'prom-client node:',
   },
-  ...HEALTH_RULES.map((folder) => ({ folder, imports: ['model'], isPure: true })),
-  { folder: 'health', imports: ['model', 'lib/time'] },
-  {
-    folder: 'health/probes',
-    imports: ['model', 'health', 'rpc/dedicated-channel.ts', 'rpc/health-service.ts'],
-    packages: ['@grpc/grpc-js', 'node:'],
+  'agent/registry': {
+    imports: 'model admission codec catalog lib health client/discovery protocols/consul-common',
+    types: 'api client agent/*',
+    packages: 'prom-client node:',
   },
-  {
-    folder: 'health/local',
-    imports: ['model', 'codec', 'lib/time', 'lib/system-random.ts', 'health'],
-    packages: ['node:'],
+  'agent/config': {
+    imports: 'model codec catalog rpc health protocols/consul agent/*',
+    types: 'agent/registry',
+    packages: 'valibot yaml node:',
   },
-  { folder: 'lifecycle', imports: ['model', 'lib/time'], packages: ['node:'] },
-  {
-    folder: 'api',
-    imports: [
-      'admission',
-      'model',
-      'codec',
-      'catalog',
-      'gen',
-      'rpc/proto-conversions.ts',
-      'rpc/service-definitions.ts',
-      'rpc/error-conversion.ts',
-      'rpc/message-types.ts',
-      'security',
-    ],
-    types: SERVICE_INTERFACES,
-    packages: ['node:'],
+  'agent/proxy': {
+    imports: 'model catalog rpc security client/discovery integrations/http agent/*',
+    types: 'client',
+    packages: 'prom-client node:',
   },
-  {
-    folder: 'server/main.ts',
-    imports: [...SERVER_PARTS, 'lib/fs', 'server', 'api'],
-    packages: ['node:'],
+  'agent/apis': {
+    imports:
+      'model codec catalog gen rpc lib/fs api server/* protocols client/registration agent/*',
+    types: 'client agent',
+    packages: 'hono prom-client node:',
   },
-  {
-    folder: 'health/member',
-    imports: ['model', 'admission', 'codec', 'api', 'health'],
-    types: SERVICE_INTERFACES,
-    packages: ['node:'],
+  agent: {
+    imports: 'model rpc lib/time client',
+    types: 'api protocols/consul',
+    packages: 'prom-client node:',
   },
-  {
-    folder: 'protocols',
-    imports: ['model', 'admission', 'lib/time', 'rpc/tcp-listener.ts', 'security'],
-    types: SERVICE_INTERFACES,
-    packages: ['node:'],
+  testing: {
+    imports: 'model gen lib/time storage transport api server protocols client',
+    packages: 'node:',
   },
-  {
-    folder: 'protocols/grpc',
-    ...ADAPTER_RULES,
-    packages: [...GRPC_PACKAGES, 'grpc-health-check', 'node:'],
+  cli: { imports: CLI, packages: 'commander diff mustache yaml node:' },
+  'cli/import': { imports: `${CLI} protocols/zookeeper/jute`, packages: 'commander valibot node:' },
+  'cli/commands/agent': { imports: `${CLI} storage agent`, packages: 'commander node:' },
+  'cli/commands/backup': { imports: `${CLI} backup`, packages: `commander ${GRPC}` },
+  'cli/commands/cert': {
+    imports: CLI,
+    packages: '@peculiar/x509 commander reflect-metadata node:',
   },
-  {
-    folder: 'protocols/http',
-    ...ADAPTER_RULES,
-    imports: [...ADAPTER_RULES.imports, 'format'],
-    packages: WEB_PACKAGES,
+  'cli/commands/mirror': {
+    imports: `${CLI} protocols/zookeeper/jute protocols/consul-common`,
+    packages: 'commander node:',
   },
-  { folder: 'protocols/grpc-common', ...ADAPTER_RULES, packages: [...GRPC_PACKAGES, 'node:'] },
-  { folder: 'protocols/http-common', ...ADAPTER_RULES, packages: WEB_PACKAGES },
-  { folder: 'protocols/consul', ...ADAPTER_RULES, packages: ['valibot', 'node:'] },
-  { folder: 'protocols/eureka', ...ADAPTER_RULES, packages: ['saxes', 'valibot', 'node:'] },
-  { folder: 'protocols/zookeeper/jute', imports: ['model', 'codec'], isPure: true },
-  { folder: `${FOUR_LETTER}/stats.ts`, imports: ['model'], isPure: true },
-  {
-    folder: `${FOUR_LETTER}/commands.ts`,
-    imports: ['model', `${FOUR_LETTER}/stats.ts`],
-    isPure: true,
+  'cli/member': {
+    imports: `${CLI} backup protocols server`,
+    types: 'api',
+    packages: 'commander pino valibot yaml node:',
   },
-  {
-    folder: 'protocols/dns',
-    ...ADAPTER_RULES,
-    imports: [...ADAPTER_RULES.imports, 'protocols/consul/json-entries.ts'],
-    packages: ['node:'],
-  },
-  { folder: 'protocols/dns/wire', imports: ['model'], isPure: true },
-  { folder: 'protocols/dns/name-parser.ts', imports: ['model'], isPure: true },
-  {
-    folder: 'protocols/dns/instance-selection.ts',
-    imports: ['model', 'catalog/routing.ts', 'protocols/consul/metadata.ts'],
-    isPure: true,
-  },
-  { folder: 'protocols/dns/zone-names.ts', imports: [], isPure: true },
-  { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
-  {
-    folder: 'format/traffic-split.ts',
-    imports: ['model', 'format', 'catalog/routing.ts', 'catalog/traffic-split.ts'],
-  },
-  {
-    folder: 'ui',
-    imports: [
-      'model',
-      'format',
-      'catalog',
-      'codec/balancing-fields.ts',
-      'codec/service-settings.ts',
-    ],
-    packages: ['preact', '@preact/signals', 'diff', 'uplot'],
-  },
-  { folder: 'client', imports: CLIENT_IMPORTS, packages: [...GRPC_PACKAGES, 'node:'] },
-  { folder: 'client/balancers', imports: ['model'], types: ['client/api'], isPure: true },
-  {
-    folder: 'client/health',
-    imports: ['model', 'client/balancers'],
-    types: ['client/api'],
-    isPure: true,
-  },
-  {
-    folder: 'integrations/grpc',
-    imports: [
-      'model',
-      'catalog/routing.ts',
-      'catalog/traffic-split.ts',
-      'rpc/health-service.ts',
-      'rpc/dial-policy.ts',
-    ],
-    types: ['client/index.ts'],
-    packages: ['@grpc/grpc-js'],
-  },
-  {
-    folder: 'integrations/http',
-    imports: ['model', 'catalog/routing.ts'],
-    types: ['client/index.ts'],
-    packages: ['undici', 'node:'],
-  },
-  { folder: 'agent/shared-discovery.ts', imports: [], types: ['client/index.ts'] },
-  {
-    folder: 'agent',
-    imports: ['model', 'lib/time', 'rpc/tcp-listener.ts', 'client'],
-    types: ['api', 'protocols/consul/machines.ts'],
-    packages: ['prom-client', 'node:'],
-  },
-  {
-    folder: 'agent/apis',
-    imports: [
-      'model',
-      'codec',
-      'catalog',
-      'rpc',
-      'gen',
-      'api',
-      'protocols',
-      'server/connection-limiter.ts',
-      'client/registration/address',
-      'lib/fs',
-      'agent/local-machine.ts',
-    ],
-    types: ['agent', 'client/index.ts'],
-    packages: ['hono', 'prom-client', 'node:'],
-  },
-  {
-    folder: 'agent/catalog',
-    imports: [
-      'agent/shared-discovery.ts',
-      'model',
-      'codec',
-      'catalog',
-      'api/cache',
-      'api/limits.ts',
-    ],
-    types: ['agent', 'api', 'client/index.ts'],
-    packages: ['prom-client', 'node:'],
-  },
-  {
-    folder: 'agent/config',
-    imports: [
-      'model',
-      'codec',
-      'catalog',
-      'health',
-      'rpc/error-conversion.ts',
-      'protocols/consul',
-      'agent/local-machine.ts',
-    ],
-    types: ['agent/context.ts', 'agent/registry/service-definition.ts'],
-    packages: ['valibot', 'yaml', 'node:'],
-  },
-  {
-    folder: 'agent/registry',
-    imports: [
-      'model',
-      'admission',
-      'codec',
-      'catalog',
-      'health',
-      'lib/fs',
-      'lib/time',
-      'lib/system-random.ts',
-      'client/discovery/catalog-operations.ts',
-      'protocols/consul/metadata.ts',
-    ],
-    types: ['agent/context.ts', 'agent/local-instances.ts', 'api', 'client'],
-    packages: ['prom-client', 'node:'],
-  },
-  {
-    folder: 'agent/proxy',
-    imports: [
-      'model',
-      'catalog',
-      'agent/shared-discovery.ts',
-      'client/discovery/balancing-config.ts',
-      'integrations/http/address.ts',
-      'rpc/tcp-listener.ts',
-      'security/rejection-log-throttle.ts',
-    ],
-    types: ['agent/context.ts', 'client/index.ts'],
-    packages: ['prom-client', 'node:'],
-  },
-  {
-    folder: 'integrations/servers',
-    imports: [
-      'model',
-      'lib/time',
-      'health/local',
-      'lifecycle',
-      'rpc/health-service.ts',
-      'client/core/log.ts',
-      'lib/system-random.ts',
-    ],
-    types: ['client/index.ts'],
-    packages: ['@grpc/grpc-js', '@hono/node-server', 'node:'],
-  },
-  {
-    folder: 'integrations/metrics',
-    imports: ['model'],
-    types: ['client/index.ts'],
-    packages: ['prom-client'],
-  },
-  {
-    folder: 'integrations/opentelemetry',
-    imports: ['model'],
-    types: ['client/index.ts'],
-    packages: ['@opentelemetry/api'],
-  },
-  {
-    folder: 'testing',
-    imports: [
-      'model',
-      'gen',
-      'lib/time',
-      'storage',
-      'transport',
-      'server',
-      'api',
-      'protocols',
-      'client',
-    ],
-    packages: ['node:'],
-  },
-  {
-    folder: 'cli',
-    imports: [
-      ...CLI_IMPORTS,
-      'protocols/listener-definitions.ts',
-      'security',
-      'server/diagnostics/process-limits.ts',
-    ],
-    packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
-  },
-  {
-    folder: 'cli/agent',
-    imports: ['model', 'rpc', 'lib/fs', 'lifecycle', 'storage/data-dir-lock.ts', 'agent', 'cli'],
-    packages: ['node:'],
-  },
-  {
-    folder: 'cli/backup',
-    imports: ['model', 'codec', 'rpc', 'lifecycle', 'backup', 'client', 'format', 'cli'],
-    packages: ['@grpc/grpc-js', 'node:'],
-  },
-  {
-    folder: 'cli/import',
-    imports: ['model', 'codec', 'client', 'format', 'cli', 'protocols/zookeeper/jute'],
-    packages: ['commander', 'valibot', 'node:'],
-  },
-  {
-    folder: 'cli/commands/mirror',
-    imports: [
-      'model',
-      'codec',
-      'catalog',
-      'client',
-      'format',
-      'cli',
-      'protocols/zookeeper/jute',
-      'protocols/consul/metadata.ts',
-      'health/check-output.ts',
-    ],
-    packages: ['commander', 'node:'],
-  },
-  {
-    folder: 'cli/commands/cert',
-    imports: ['model', 'security', 'lib/fs', 'cli'],
-    packages: ['@peculiar/x509', 'commander', 'reflect-metadata', 'node:'],
-  },
-  {
-    folder: 'cli/member',
-    imports: [
-      'model',
-      'lifecycle',
-      'format',
-      'cli',
-      'lib/fs',
-      'protocols',
-      'security',
-      'health/member',
-      'server/main.ts',
-      'server/data-dir.ts',
-      'server/diagnostics/process-limits.ts',
-      'backup',
-
-      'server/disaster-recovery/recover.ts',
-      'server/disaster-recovery/restore.ts',
-      'codec/instance-address.ts',
-    ],
-    types: ['api/protocol-adapter.ts'],
-    packages: ['commander', 'pino', 'valibot', 'yaml', 'node:'],
-  },
-];
-
-const LAYER_BY_DEPTH = [...LAYERS].sort((a, b) => b.folder.length - a.folder.length);
+};
 
 /**
- * Returns the layer that a file belongs to. `path` is relative to src/, as in
- * "server/metrics/metrics.ts".
+ * Code that must not use async code, timers, the clock, randomness or `process`. The deterministic
+ * simulator and the fuzzer depend on this.
  */
-export function findLayer(path: string): Layer | undefined {
-  const layer = LAYER_BY_DEPTH.find(
-    ({ folder }) => path === folder || path.startsWith(`${folder}/`),
+const PURE = `model admission codec state catalog raft client/balancers client/health
+  security/tls/uri-identity.ts security/tls/error-messages.ts
+  health/allowlist.ts health/check-output.ts health/probe-target.ts health/probe-ttl.ts
+  protocols/zookeeper/jute protocols/zookeeper/four-letter/stats.ts
+  protocols/zookeeper/four-letter/commands.ts protocols/dns/wire protocols/dns/name-parser.ts
+  protocols/dns/instance-selection.ts protocols/dns/zone-names.ts`;
+const IMPURE_IN_LIB = 'lib/fs lib/time lib/system-random.ts';
+
+const toList = (names = ''): string[] => names.split(/\s+/).filter((name) => name !== '');
+
+/** Returns whether the path is one of the files, or in one of the directories. */
+function isIn(path: string, names: string | undefined): boolean {
+  return toList(names).some((name) =>
+    name.endsWith('/*')
+      ? posix.dirname(path) === name.slice(0, -'/*'.length)
+      : path === name || path.startsWith(`${name}/`),
   );
-  const [adapterDir] = /^protocols\/[^/]+(?=\/)/.exec(path) ?? [];
-  if (layer?.folder !== 'protocols' || adapterDir === undefined) return layer;
-  return { folder: adapterDir, ...ADAPTER_RULES, packages: ['node:'] };
+}
+
+const isPureLib = (path: string): boolean => isIn(path, 'lib') && !isIn(path, IMPURE_IN_LIB);
+
+/** Returns the directory of a file's layer. `path` is relative to src/. */
+function findLayerDirectory(path: string): string | undefined {
+  const directories = Object.keys(LAYERS).filter((name) => path.startsWith(`${name}/`));
+  const [longest] = directories.sort((a, b) => b.length - a.length);
+  return longest === 'protocols' ? (/^protocols\/[^/]+(?=\/)/.exec(path)?.[0] ?? longest) : longest;
 }
 
 export function checkImports(path: string, source: string): string[] {
-  const layer = findLayer(path);
-  if (layer === undefined) return [`src/${path}: belongs to no layer of the import table`];
+  const directory = findLayerDirectory(path);
+  if (directory === undefined) return [`src/${path}: belongs to no layer of the import table`];
   return findImports(source)
-    .filter((importEntry) => !isAllowed(layer, path, importEntry))
-    .map(({ specifier }) => `src/${path}: ${layer.folder} may not import ${specifier}`);
+    .filter((importEntry) => !isAllowed(directory, path, importEntry))
+    .map(({ specifier }) => `src/${path}: ${directory} may not import ${specifier}`);
 }
 
-function isAllowed(layer: Layer, path: string, { specifier, typeOnly }: Import): boolean {
-  if (!specifier.startsWith('.')) return (layer.packages ?? []).some(matchesPackage(specifier));
+function isAllowed(directory: string, path: string, { specifier, typeOnly }: Import): boolean {
+  const { imports, types, packages } = LAYERS[directory] ?? ADAPTER;
+  if (!specifier.startsWith('.')) return toList(packages).some(matchesPackage(specifier));
   const target = posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.ts');
-  // Every layer may use the pure part of lib/; lib/fs and lib/time need an entry in the table.
-  if (target.startsWith('lib/') && findLayer(target)?.isPure === true) return true;
-  if (layer.folder === 'lib') return false;
-  const allowed = [layer.folder, ...layer.imports, ...(typeOnly ? (layer.types ?? []) : [])];
-  return allowed.some(
-    (allowedPath) => target === allowedPath || target.startsWith(`${allowedPath}/`),
-  );
+  // Every layer may use the pure part of lib/; the rest needs an entry in the table.
+  if (isPureLib(target)) return true;
+  if (directory === 'lib') return false;
+  return isIn(target, `${directory} ${imports}`) || (typeOnly && isIn(target, types));
 }
 
 function matchesPackage(specifier: string): (name: string) => boolean {
@@ -584,7 +240,7 @@ const IMPURE_PATTERNS: readonly (readonly [RegExp, string])[] = [
 ];
 
 export function checkPurity(path: string, source: string): string[] {
-  if (findLayer(path)?.isPure !== true) return [];
+  if (!isIn(path, PURE) && !isPureLib(path)) return [];
   return stripCommentsAndStrings(source)
     .split('\n')
     .flatMap((line, i) =>

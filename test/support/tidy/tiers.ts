@@ -1,4 +1,4 @@
-/** The static rules of the test tiers. test/support/tier-setup.ts enforces the others at run time. */
+/** The static rules of the test tiers. test/support/runner/tier-setup.ts enforces the others at run time. */
 import { FOLDERS } from '../../tiers.mjs';
 import { stripCommentsAndStrings } from './source.js';
 
@@ -30,7 +30,7 @@ export function checkTierRules(path: string, source: string): string[] {
   const usesDefaultDeadline = /\bconnect\b[^;]*} from '[./]+\/src\/client\/index\.js'/.test(source);
   if (FOLDERS[folder].sockets && usesDefaultDeadline)
     violations.push(
-      `${path}: import connect from test/support/client.ts, whose deadline is generous`,
+      `${path}: import connect from test/support/client/connect.ts, whose deadline is generous`,
     );
   return violations;
 }

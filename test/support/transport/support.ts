@@ -9,7 +9,11 @@ import type { Credentials } from '../../../src/security/tls/credentials.js';
 import { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
 import { CLUSTER, memberId, Recorder, until } from '../contract/transport.js';
-import { type CertKeyPair, issueMemberCertificate, mintAuthority } from '../credentials.js';
+import {
+  type CertKeyPair,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../security/credentials.js';
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 

@@ -14,7 +14,7 @@ import type {
   ViewMetadata,
   Views,
 } from '../../../src/model/ui-views.js';
-import { makeServiceHealth } from '../summary.js';
+import { makeServiceHealth } from '../builders/summary.js';
 import { makeGraphs, makeTrend } from './sample-graphs.js';
 
 export interface Scene {

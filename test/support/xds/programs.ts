@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { type CommandOrReason, tryInstall } from '../consul/programs.js';
-import { install } from '../install.js';
-import { hasCommand } from '../languages.js';
+import { install } from '../system/install.js';
+import { hasCommand } from '../system/languages.js';
 import { FAST_STARTUP_FLAGS } from '../zookeeper/java.js';
 import { fetchJars, findMissingMavenTools } from '../zookeeper/maven.js';
 

@@ -1,7 +1,7 @@
 /** Runs a client of test/support/programs/xds, and measures how it distributes its calls. */
 import { createInterface } from 'node:readline';
-import { until } from '../drill.js';
-import { Program } from '../languages.js';
+import { until } from '../fault-injection/drill.js';
+import { Program } from '../system/languages.js';
 
 /** The percentage of calls for each instance ID, and for `failed`. Shares of 0 are absent. */
 export type Shares = Readonly<Record<string, number>>;

@@ -3,8 +3,8 @@
  * validate the test programs themselves. It inspects members only through four-letter commands,
  * which both support.
  */
-import { TestCluster } from '../cluster.js';
-import { until } from '../drill.js';
+import { ProcessCluster } from '../clusters/processes.js';
+import { until } from '../fault-injection/drill.js';
 import { sendFourLetterCommand } from './four-letter.js';
 import { startZooKeeper } from './real-ensemble.js';
 
@@ -17,7 +17,7 @@ export interface Ensemble {
   kill(port: number): Promise<void>;
   start(port: number): Promise<void>;
   /** The Rollcall cluster, for SDK access. Undefined with real ZooKeeper. */
-  readonly cluster: TestCluster | undefined;
+  readonly cluster: ProcessCluster | undefined;
 }
 
 /** Starts an ensemble that is stopped when the current test finishes. */
@@ -26,7 +26,7 @@ export async function startEnsemble(): Promise<Ensemble> {
 }
 
 async function startRollcall(): Promise<Ensemble> {
-  const cluster = await TestCluster.start({ zookeeper: true });
+  const cluster = await ProcessCluster.start({ zookeeper: true });
   const getMemberName = (port: number) =>
     cluster.members.find(({ zookeeperPort }) => zookeeperPort === port)!.name;
   return {

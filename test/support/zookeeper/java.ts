@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { hasCommand, runOrThrow } from '../languages.js';
+import { hasCommand, runOrThrow } from '../system/languages.js';
 
 const JARS = '/usr/share/java';
 /**

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { hasCommand, removeDir, runOrThrow } from '../languages.js';
+import { hasCommand, removeDir, runOrThrow } from '../system/languages.js';
 import { FAST_STARTUP_FLAGS } from './java.js';
 
 const DRIVERS = fileURLToPath(new URL('../programs/zookeeper', import.meta.url));

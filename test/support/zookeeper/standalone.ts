@@ -11,8 +11,8 @@ import {
   SESSION_TIMEOUT_MS_MIN,
   ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
 } from '../../../src/model/limits.js';
-import { until } from '../drill.js';
-import { freePorts } from '../ports.js';
+import { until } from '../fault-injection/drill.js';
+import { freePorts } from '../network/ports.js';
 import { sendFourLetterCommand } from './four-letter.js';
 import { classPath, FAST_STARTUP_FLAGS } from './java.js';
 

@@ -10,8 +10,8 @@
  * ```
  */
 import { onTestFinished } from 'vitest';
-import { until } from '../drill.js';
-import { Program } from '../languages.js';
+import { until } from '../fault-injection/drill.js';
+import { Program } from '../system/languages.js';
 import { connectString, type Ensemble, waitForLeaderPort } from './ensemble.js';
 import { sendFourLetterCommand } from './four-letter.js';
 

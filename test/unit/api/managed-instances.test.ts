@@ -11,7 +11,7 @@ import { TtlRegistrations } from '../../../src/api/ttl-registration.js';
 import { encodeBody } from '../../../src/codec/command.js';
 import { CHECK_OUTPUT_BYTES_MAX, PAGE_NODES_MAX } from '../../../src/model/limits.js';
 import { fromJson } from '../../../src/rpc/proto-json.js';
-import { spec } from '../../support/instance.js';
+import { spec } from '../../support/builders/instance.js';
 import { register } from '../../support/state/driver.js';
 import {
   A,

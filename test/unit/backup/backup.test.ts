@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { verifyBackup, writeBackup } from '../../../src/backup/backup-file.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { createSampleState, generateBackupBlocks } from '../../support/backup.js';
-import { errorWith } from '../../support/errors.js';
-import { redact } from '../../support/redact.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
+import { createSampleState, generateBackupBlocks } from '../../support/builders/backup.js';
 
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
 const file = join(dir, 'whole');

@@ -10,9 +10,13 @@ import { verifyBackup } from '../../../src/backup/backup-file.js';
 import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
 import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/id-types.js';
-import { CLUSTER_ID, createSampleState, generateBackupBlocks } from '../../support/backup.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
-import { useVirtualTimers, waitForIo } from '../../support/virtual-timers.js';
+import {
+  CLUSTER_ID,
+  createSampleState,
+  generateBackupBlocks,
+} from '../../support/builders/backup.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { useVirtualTimers, waitForIo } from '../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 

@@ -16,7 +16,7 @@ import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { parseSplit, toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 class Service {
   instances: readonly Instance[] = [];

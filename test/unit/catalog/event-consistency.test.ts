@@ -19,12 +19,12 @@ import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { parentPath } from '../../../src/model/path.js';
 import { fromInstanceMessage, toEventsMessage } from '../../../src/rpc/proto-conversions.js';
 import { codec } from '../../../src/rpc/service-definitions.js';
+import { spec } from '../../support/builders/instance.js';
 import { startWatchService } from '../../support/cli/watch-setup.js';
 import { snapshot } from '../../support/client/service-cache-setup.js';
 import { settle } from '../../support/client/test-time.js';
-import { FeedReader } from '../../support/feed-reader.js';
-import { spec } from '../../support/instance.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { FeedReader } from '../../support/protocols/grpc/feed-reader.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 import { create, Driver, remove } from '../../support/state/driver.js';
 
 const SERVICE = 'web';

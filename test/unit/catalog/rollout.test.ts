@@ -18,16 +18,20 @@ import { validateSettings } from '../../../src/codec/service-settings.js';
 import type { CallCounts, VersionCallResults } from '../../../src/model/call-stats.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { mentioning } from '../../support/errors.js';
-import { sampleRows } from '../../support/property-runs.js';
-import { CORRECT_SCENARIOS, FAULTY_SCENARIOS, simulate } from '../../support/rollout-model.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   baseline,
   calls,
   INITIAL_ROLLOUT,
   STEP_INTERVAL_MS,
   toSplitReports,
-} from '../../support/rollouts.js';
+} from '../../support/builders/rollouts.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
+import {
+  CORRECT_SCENARIOS,
+  FAULTY_SCENARIOS,
+  simulate,
+} from '../../support/simulation/rollout-model.js';
 import { seededRandom } from '../client/balancers/support.js';
 
 const NO_CALLS: CallCounts = { requests: 0, failures: 0 };

@@ -17,7 +17,7 @@ import {
 } from '../../../src/catalog/traffic-split.js';
 import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
 import type { Split } from '../../../src/model/split.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 const splitAt = (weight: number): Split => ({ tag: 'version', value: '8', weight, seed: 'monday' });
 const ids = (instances: readonly Instance[]) => instances.map(({ id }) => id);

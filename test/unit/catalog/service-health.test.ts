@@ -3,7 +3,7 @@
  */
 import { expect, test } from 'vitest';
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../../src/catalog/service-health.js';
-import { makeServiceHealth } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/builders/summary.js';
 
 const calls = (requests: number, failures: number, windowMs = 60_000) => ({
   calls: { requests, failures, windowMs },

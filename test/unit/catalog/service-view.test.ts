@@ -13,7 +13,7 @@ import type { Cause, EventType } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import type { TreeNode } from '../../../src/model/node.js';
-import { instanceNode } from '../../support/instance.js';
+import { instanceNode } from '../../support/builders/instance.js';
 
 interface NodeOptions {
   readonly created?: number;

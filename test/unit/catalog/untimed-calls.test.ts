@@ -18,7 +18,7 @@ import {
   STEP_INTERVAL_MS,
   toSplitReports,
   untimedCalls,
-} from '../../support/rollouts.js';
+} from '../../support/builders/rollouts.js';
 
 function evaluate(sides: readonly VersionCallResults[], earlier = baseline(0)) {
   const options = { baseline: earlier, limits: DEFAULT_LIMITS, everyMs: STEP_INTERVAL_MS };

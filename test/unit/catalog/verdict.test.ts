@@ -6,7 +6,12 @@ import { describe, expect, test } from 'vitest';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/canary-analysis.js';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
 import { sumCallResults, type VersionCallResults } from '../../../src/model/call-stats.js';
-import { baseline, calls, STEP_INTERVAL_MS, toSplitReports } from '../../support/rollouts.js';
+import {
+  baseline,
+  calls,
+  STEP_INTERVAL_MS,
+  toSplitReports,
+} from '../../support/builders/rollouts.js';
 
 const NO_CALLS = calls(0);
 const OLD_VERSION_CALLS = calls(10_000);

@@ -5,7 +5,7 @@ import {
   InstanceEventFormatter,
 } from '../../../src/cli/instance-event-format.js';
 import { asRevision } from '../../../src/model/id-types.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 describe('formatting instance events as text lines', () => {
   const base = { time: 0, revision: 9, resync: false } as const;

@@ -1,7 +1,7 @@
 /** Checks that the JSON output fields that scripts depend on stay exactly as documented. */
 import { describe, expect, it } from 'vitest';
 import { toInstanceJson, toMemberJson, toWatchEventJson } from '../../../src/cli/json-output.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 const TIME = new Date('2026-01-02T12:04:09.120Z');
 const INSTANCE_FIELDS = [

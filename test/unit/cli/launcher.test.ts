@@ -14,8 +14,8 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ChunkLoader } from '../../../src/cli/launcher/chunk-loader.js';
 import { CODE_CACHES_MAX, CodeCache } from '../../../src/cli/launcher/code-cache.js';
-import { skipIfMissing } from '../../support/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const SOURCE = Buffer.from('exports.value = 1;');
 const CODE = Buffer.from('compiled code');

@@ -18,7 +18,7 @@ import {
   getOverrideExpiry,
   toInstanceNames,
 } from '../../../src/cli/instance-actions.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 import { departure, NOW } from './why/departures.js';
 
 describe('impact of an operator action', () => {

@@ -9,7 +9,7 @@ import {
   toSessionJson,
   withIsoTime,
 } from '../../../src/cli/json-output.js';
-import { makeServiceSummary } from '../../support/summary.js';
+import { makeServiceSummary } from '../../support/builders/summary.js';
 import { departure, NOW, override } from './why/departures.js';
 
 const session = {

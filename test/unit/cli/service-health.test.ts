@@ -4,10 +4,10 @@
  */
 import { expect, it } from 'vitest';
 import { countUp } from '../../../src/cli/cluster-status.js';
-import { describeUnhealthy } from '../../../src/cli/status/member-columns.js';
+import { describeUnhealthy } from '../../../src/cli/commands/status/member-columns.js';
 import { describeStates, describeUp } from '../../../src/format/instance-counts.js';
-import { instance } from '../../support/instance.js';
-import { makeServiceSummary } from '../../support/summary.js';
+import { instance } from '../../support/builders/instance.js';
+import { makeServiceSummary } from '../../support/builders/summary.js';
 
 const web = makeServiceSummary({ instances: 3, expected: 10, up: 1, draining: 2 });
 

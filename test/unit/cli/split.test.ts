@@ -17,7 +17,7 @@ import {
 import type { Client } from '../../../src/client/index.js';
 import { describeSplit } from '../../../src/format/traffic-split.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 function makeService(
   versions: Readonly<Record<string, number>>,

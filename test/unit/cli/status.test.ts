@@ -3,13 +3,13 @@
  * terminal.
  */
 import { expect, it } from 'vitest';
-import { toStatusJson } from '../../../src/cli/commands/status.js';
-import { renderTable } from '../../../src/cli/output.js';
+import { toStatusJson } from '../../../src/cli/commands/status/command.js';
 import {
   describeDisk,
   getMemberColumns,
   REACHABLE_COLUMN,
-} from '../../../src/cli/status/member-columns.js';
+} from '../../../src/cli/commands/status/member-columns.js';
+import { renderTable } from '../../../src/cli/output.js';
 import { findCertificateIssue, type MemberView } from '../../../src/format/member-health.js';
 
 it.each([

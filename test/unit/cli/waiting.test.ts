@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest';
 import { describeProgress, isReached, type WaitGoal } from '../../../src/cli/commands/wait.js';
 import type { DiscoveryState, InstanceState } from '../../../src/client/index.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 function makeView(state: DiscoveryState, instances: Readonly<Record<string, InstanceState>> = {}) {
   const list = Object.entries(instances).map(([id, instanceState]) =>

@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { toInstanceJson } from '../../../src/cli/json-output.js';
 import { printEvent, printList, printObject } from '../../../src/cli/output.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 async function captureStdout(print: () => Promise<void>): Promise<string> {
   let text = '';

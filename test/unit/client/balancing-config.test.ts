@@ -9,7 +9,7 @@ import {
   resolveBalancingConfig,
 } from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
 
 const resolveConfig = (
   options: DiscoverOptions,

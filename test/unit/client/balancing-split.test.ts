@@ -9,8 +9,8 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
+import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { instance } from '../../support/instance.js';
 import { seededRandom, zScore } from './balancers/support.js';
 
 const KEYS = Array.from({ length: 2_000 }, (_, index) => `user-${index}`);

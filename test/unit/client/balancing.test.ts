@@ -8,9 +8,9 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
+import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { collectGarbage } from '../../support/garbage-collection.js';
-import { instance } from '../../support/instance.js';
+import { collectGarbage } from '../../support/runner/garbage-collection.js';
 
 function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
   const time = new TestTime();

@@ -9,9 +9,9 @@ import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, CallEvent, PickHandle } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
+import { collectUncaught } from '../../support/assertions/uncaught.js';
+import { instance } from '../../support/builders/instance.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
-import { instance } from '../../support/instance.js';
-import { collectUncaught } from '../../support/uncaught.js';
 
 function setUp(...ids: readonly string[]) {
   const time = new TestTime();

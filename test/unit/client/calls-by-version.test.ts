@@ -8,8 +8,8 @@ import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { CallStatsEntry } from '../../../src/client/discovery/call-stats-reporter.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
+import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { instance } from '../../support/instance.js';
 import { seededRandom } from './balancers/support.js';
 
 test('under a traffic split, calls are counted by version and percentage, and only a failure of the new version is reported early', () => {

@@ -13,10 +13,10 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { InstanceState } from '../../../src/model/instance.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { instanceNode } from '../../support/builders/instance.js';
 import { suspectNode, timedOutSuspectNode } from '../../support/client/service-cache-setup.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
-import { errorWith } from '../../support/errors.js';
-import { instanceNode } from '../../support/instance.js';
 
 function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
   const time = new TestTime();

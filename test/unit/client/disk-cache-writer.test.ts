@@ -9,7 +9,7 @@ import {
   createDiskCache,
   createListSource,
 } from '../../support/client/disk-cache-setup.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 describe('writing the disk cache', () => {
   test('the disk cache writes a changed list at once, and then at most every five seconds', async () => {

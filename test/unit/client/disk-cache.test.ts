@@ -25,7 +25,7 @@ import {
   suspectNodes,
 } from '../../support/client/service-cache-setup.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
-import { until } from '../../support/drill.js';
+import { until } from '../../support/fault-injection/drill.js';
 
 test('checks and maintenance mode survive the disk cache, together with the state', async () => {
   const check = { id: 'db', kind: 'tcp', status: 'critical', output: 'a\tb\n', since: 5 } as const;

@@ -5,9 +5,9 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { mentioning } from '../../support/assertions/errors.js';
+import { redact } from '../../support/assertions/redact.js';
 import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-file.js';
-import { mentioning } from '../../support/errors.js';
-import { redact } from '../../support/redact.js';
 
 test('uses an endpoint file in a parent directory that only the current user can write', () => {
   const { reasons, find } = setUpProject();

@@ -6,7 +6,7 @@ import { hostname } from 'node:os';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
 import { resolveClientConfig } from '../../../src/client/options.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 

@@ -6,13 +6,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { fetchBackup } from '../../../src/cli/backup/save.js';
+import { fetchBackup } from '../../../src/cli/commands/backup/save.js';
 import { describeFailure } from '../../../src/cli/errors.js';
 import { readMetrics } from '../../../src/cli/fetch-without-proxy.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { connect } from '../../../src/client/index.js';
 import type { ClientOptions } from '../../../src/client/types.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 const REMOTE_ENDPOINT = '192.0.2.1:8655';
 const TOKEN = `rct_web.${'x'.repeat(43)}`;

@@ -11,9 +11,9 @@ import type { InstanceEvent, WatchEvent, WatchOptions } from '../../../src/clien
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/id-types.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { instanceNode } from '../../support/builders/instance.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
-import { errorWith } from '../../support/errors.js';
-import { instanceNode } from '../../support/instance.js';
 
 type EndReason = 'close' | 'abort' | 'return' | 'break';
 

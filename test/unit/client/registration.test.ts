@@ -14,10 +14,10 @@ import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asClusterId } from '../../../src/model/id-types.js';
 import { FIELD_DEFAULTS, type InstanceSpec } from '../../../src/model/instance.js';
+import { spec } from '../../support/builders/instance.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { REJECT_TAG } from '../../support/client/fake-catalog.js';
 import { firstChoice } from '../../support/client/test-time.js';
-import { spec } from '../../support/instance.js';
 import { MAX_RANDOM } from './health/fixtures.js';
 
 const SPEC = spec({ service: 's', id: 'i', port: 80 });

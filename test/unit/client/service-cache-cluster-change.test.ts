@@ -3,6 +3,7 @@
  * that it was watching.
  */
 import { expect, test } from 'vitest';
+import { instance } from '../../support/builders/instance.js';
 import {
   events,
   formatCache,
@@ -11,7 +12,6 @@ import {
   snapshot,
 } from '../../support/client/service-cache-setup.js';
 import { settle } from '../../support/client/test-time.js';
-import { instance } from '../../support/instance.js';
 
 const OTHER_EPOCH = 'c2.1';
 

@@ -15,7 +15,7 @@ import { asMemberId, asRevision, asSessionId } from '../../../src/model/id-types
 import { comparePaths, isWithin } from '../../../src/model/path.js';
 import { anyPath } from '../../support/codec/command-arbitraries.js';
 import { anyNodeRow, anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 
 describe('checkpoint row encoding', () => {
   it('any checkpoint row round-trips through encoding and decoding', () => {

@@ -14,9 +14,9 @@ import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster
 import type { CommandBody, Envelope } from '../../../src/model/command.js';
 import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../../../src/model/limits.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
-import { mentioning } from '../../support/errors.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 import { encodeEntry, getRequiredVersion as versionOf } from '../../support/state/driver.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeMessage, encodeMessage } from '../../../src/codec/peer-messages.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { anyRaftMessage } from '../../support/codec/arbitraries.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 
 function encodeToBytes(message: RaftMessage): Uint8Array {
   const writer = new ByteWriter();

@@ -18,7 +18,7 @@ import {
   anyPeerMessage,
   encodePeerMessages,
 } from '../../support/codec/peer-arbitraries.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 
 describe('peer messages', () => {
   it('several peer messages in one payload round-trip through encoding and decoding', () => {

@@ -14,7 +14,7 @@ import {
   SERVICE_POLICIES,
   type ServiceSettings,
 } from '../../../src/model/settings.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 const toJsonBytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const sampleSettings: ServiceSettings = {

@@ -3,7 +3,7 @@
  * and the report names every unhealthy member with a troubleshooting hint.
  */
 import { expect, it } from 'vitest';
-import { createNoQuorumError } from '../../../src/cli/commands/status.js';
+import { createNoQuorumError } from '../../../src/cli/commands/status/command.js';
 import {
   type ClusterStatus,
   describeFailures,

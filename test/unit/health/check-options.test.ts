@@ -5,7 +5,7 @@ import { UsageError } from '../../../src/cli/errors.js';
 import { validatePeriodicChecks } from '../../../src/health/local/check-options.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../src/model/limits.js';
 import type { PeriodicCheck } from '../../../src/model/periodic-check.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 const invalidArgument = (mention: string) =>
   expect.objectContaining({ code: 'INVALID_ARGUMENT', message: mentioning(mention) });

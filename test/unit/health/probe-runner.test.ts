@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { abandonOnAbort } from '../../../src/health/check-loop.js';
 import { PROBES_AT_ONCE_MAX } from '../../../src/health/limits.js';
-import { type ProbedInstance, ProbeRunner } from '../../../src/health/member/probe-runner.js';
 import type { CheckResult, Probe } from '../../../src/model/health-check.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { InstanceOwner } from '../../../src/model/instance-extension.js';
+import { type ProbedInstance, ProbeRunner } from '../../../src/server/probes/probe-runner.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 const PASSING: CheckResult = { status: 'passing', output: 'connected' };

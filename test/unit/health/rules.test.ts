@@ -5,7 +5,7 @@ import { truncateOutput } from '../../../src/health/check-output.js';
 import { DEFAULT_PROBE_SETTINGS, validateProbeTarget } from '../../../src/health/probe-target.js';
 import { probeTtlMs } from '../../../src/health/probe-ttl.js';
 import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/model/limits.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 test('output of exactly the maximum size is kept, and one more byte gets a marker', () => {
   const text = 'a'.repeat(CHECK_OUTPUT_BYTES_MAX);

@@ -21,7 +21,7 @@ import {
 import { parseInstanceSelection } from '../../../src/protocols/consul/query-options.js';
 import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instance-selection.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };
 const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });

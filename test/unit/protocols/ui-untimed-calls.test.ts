@@ -4,7 +4,7 @@ import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import { type CallResults, summarizeCallTimes } from '../../../src/model/call-stats.js';
 import { findSlowServices, getRecentCallStats } from '../../../src/protocols/http/ui/call-stats.js';
 import type { ViewDataSource } from '../../../src/protocols/http/ui/data-source.js';
-import { calls, untimedCalls } from '../../support/rollouts.js';
+import { calls, untimedCalls } from '../../support/builders/rollouts.js';
 
 /** Returns a data source whose only service has had these calls in the last 30 seconds. */
 function createSource(results: CallResults): ViewDataSource {

@@ -5,7 +5,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { createConfiguration } from '../../support/raft/entries.js';
-import { Cluster } from './support/cluster.js';
+import { RaftCluster } from './support/cluster.js';
 import {
   createClusterWithLeader,
   ELECTION_TICKS,
@@ -18,7 +18,7 @@ import {
  * Ticks the named member and delivers vote messages until it is elected. The messages that it then
  * sends as leader stay undelivered.
  */
-function campaign(cluster: Cluster, name: string): void {
+function campaign(cluster: RaftCluster, name: string): void {
   for (const { id } of cluster.members.values())
     cluster.act(id, ({ raft }) => raft.leader && raft.peerDown(raft.leader));
   for (let ticks = 0; cluster.get(name).raft.role !== 'leader'; ticks++) {
@@ -33,8 +33,8 @@ function campaign(cluster: Cluster, name: string): void {
  * leads term 3 and has 2@1 and 3@3 on disk. Member b has 2@1 on disk, is still writing 3@3, and has
  * received the commit message for it. Member c is down, with 2@2 on disk.
  */
-function withEarlierTermOnTwoDisks(): Cluster {
-  const cluster = new Cluster(['a', 'b', 'c'], { limits: { appendBytesMax: 1 } });
+function withEarlierTermOnTwoDisks(): RaftCluster {
+  const cluster = new RaftCluster(['a', 'b', 'c'], { limits: { appendBytesMax: 1 } });
   cluster.elect('a');
   propose(cluster, 'a', 'old');
   cluster.crash('a');
@@ -75,7 +75,7 @@ describe('an entry of an earlier term on the disks of the leader and one followe
 
 describe('a commit message for an entry that the follower is still writing', () => {
   it('a commit message for an entry still being written lets the follower commit earlier durable entries of the same term', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=1 prev=0@0 commit=0 1@1:x');
     cluster.get('b').isSlow = true;
     send(cluster, 'a→b append term=1 prev=1@1 commit=0 2@1:y');
@@ -84,7 +84,7 @@ describe('a commit message for an entry that the follower is still writing', () 
   });
 
   it('a follower commits nothing if the entry named in a commit message is truncated before it reaches disk', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.get('b').isSlow = true;
     send(cluster, 'a→b append term=3 prev=0@0 commit=0 1@1:x 2@3:y');
     send(cluster, 'a→b commit term=3 entry=2@3');

@@ -1,6 +1,6 @@
 /** Tests which messages prove that the log has forked, and which do not. */
 import { expect, test } from 'vitest';
-import { Cluster } from './support/cluster.js';
+import { RaftCluster } from './support/cluster.js';
 import { send, takeMessagesFrom } from './support/thesis.js';
 
 test.each([
@@ -16,7 +16,7 @@ test.each([
   ['append term=3 prev=0@0 commit=1 1@2:x', 'answered'],
   ['heartbeat term=3 commit=0 start=4', 'answered'],
 ])('with three entries of term 2 committed, "%s" from another leader is: %s', (text, result) => {
-  const cluster = new Cluster(['a', 'b', 'c']);
+  const cluster = new RaftCluster(['a', 'b', 'c']);
   send(cluster, 'a→b append term=2 prev=0@0 commit=3 1@2:x,y,z');
   takeMessagesFrom(cluster, 'b');
   send(cluster, `c→b ${text}`);
@@ -27,7 +27,7 @@ test.each([
 });
 
 test('a leader reports a fork when another member leads the same term', () => {
-  const cluster = new Cluster(['a']);
+  const cluster = new RaftCluster(['a']);
   cluster.tick('a', 100);
   const { raft } = cluster.get('a');
   send(cluster, `b→a heartbeat term=${raft.term} commit=0`);
@@ -42,7 +42,7 @@ test.each([
 ])(
   'a leader of term $term that lacks acknowledged entry $excess proves a fork: $isFork',
   ({ term, excess, isFork }) => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=3 1@2:x,y,z');
     send(cluster, `a→b heartbeat term=${term} commit=0 excess=${excess}`);
     expect(cluster.get('b').raft.forkReason !== undefined).toBe(isFork);
@@ -50,7 +50,7 @@ test.each([
 );
 
 test('a leader notifies a follower that has acknowledged entries beyond the end of its log', () => {
-  const cluster = new Cluster(['a', 'b', 'c']);
+  const cluster = new RaftCluster(['a', 'b', 'c']);
   cluster.elect('a');
   send(cluster, `b→a appendResponse term=${cluster.get('a').raft.term} index=60`);
   cluster.tick('a', 5);

@@ -6,7 +6,7 @@ import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { createConfiguration } from '../../support/raft/entries.js';
-import { Cluster } from './support/cluster.js';
+import { RaftCluster } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import { getLogEntries, send } from './support/thesis.js';
 
@@ -18,8 +18,8 @@ function snapshotMetaAt(index: number, term: number): SnapshotMeta {
   };
 }
 
-function createClusterWithEntries(): Cluster {
-  const cluster = new Cluster(['a', 'b', 'c']);
+function createClusterWithEntries(): RaftCluster {
+  const cluster = new RaftCluster(['a', 'b', 'c']);
   send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:u,v,w 4@2:x,y');
   cluster.take();
   return cluster;
@@ -130,7 +130,7 @@ describe('log writes', () => {
 
 describe('a checkpoint', () => {
   it('a checkpoint records the configuration at its own index, not the latest one', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.elect('a');
     const nextConfiguration = createConfiguration(['a', 'b', 'c', '+d']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(nextConfiguration));

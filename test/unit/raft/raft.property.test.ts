@@ -12,9 +12,9 @@ import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { describeConfiguration } from '../../../src/raft/debug-format.js';
-import { propertyRuns } from '../../support/property-runs.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
-import { Cluster } from './support/cluster.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
+import { RaftCluster } from './support/cluster.js';
 
 /** Creates a small seeded random number generator (xorshift), so that a seed reproduces a walk. */
 function createSeededRandom(seed: number): Random {
@@ -46,7 +46,7 @@ function drawSchedule(random: Random) {
 }
 
 class RandomWalk {
-  readonly cluster: Cluster;
+  readonly cluster: RaftCluster;
   readonly names: string[];
   readonly #random: Random;
   readonly #schedule: ReturnType<typeof drawSchedule>;
@@ -63,7 +63,7 @@ class RandomWalk {
       appendBytesMax: this.#chance(50) ? 1 : 80,
       inflightAppendsMax: this.#chance(50) ? 3 : 64,
     };
-    this.cluster = new Cluster(this.names, { random: this.#random, limits });
+    this.cluster = new RaftCluster(this.names, { random: this.#random, limits });
     for (const member of this.cluster.members.values())
       member.isSlow = this.#chance(this.#schedule.slowDisk);
   }

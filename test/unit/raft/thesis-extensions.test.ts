@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
-import { Cluster, TICKS } from './support/cluster.js';
+import { RaftCluster, TICKS } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import {
   createClusterWithLeader,
@@ -40,7 +40,7 @@ describe('thesis 3.10: leadership transfer', () => {
 
 describe('thesis 3.5: entries that a follower acknowledges', () => {
   it('a follower does not acknowledge entries that a new leader overwrites before they are written to disk', () => {
-    const { raft } = new Cluster(['a', 'b', 'c']).get('b');
+    const { raft } = new RaftCluster(['a', 'b', 'c']).get('b');
     raft.step(forge('a→b append term=1 prev=0@0 commit=0 1@1:x,y,z'.split(' ')));
     raft.step(forge('c→b append term=2 prev=0@0 commit=0 1@2:w'.split(' ')));
     const ready = raft.takeReady()!;
@@ -52,7 +52,7 @@ describe('thesis 3.5: entries that a follower acknowledges', () => {
 describe('thesis 10.2.1: a new leader that received a commit notice as a follower, before its own write was durable', () => {
   it('a new leader does not count entries from the previous term against its uncommitted-bytes limit when they commit after the election', () => {
     const limits = { uncommittedBytesMax: 8 };
-    const { raft } = new Cluster(['a', 'b', 'c'], { limits }).get('b');
+    const { raft } = new RaftCluster(['a', 'b', 'c'], { limits }).get('b');
     const receive = (text: string): void => raft.step(forge(text.split(' ')));
     receive('a→b append term=1 prev=0@0 commit=0 1@1:xxxx');
     receive('a→b commit term=1 entry=1@1');
@@ -86,7 +86,7 @@ describe('thesis 4: membership', () => {
       expect(raft.proposeConfiguration(createConfiguration(['a', 'b']))).toBe('accepted');
       expect(raft.proposeConfiguration(next)).toBe('pending');
     });
-    const newCluster = new Cluster(['a', 'b', 'c']);
+    const newCluster = new RaftCluster(['a', 'b', 'c']);
     newCluster.tick('a', ELECTION_TICKS);
     send(newCluster, 'b→a voteResponse term=1 pre granted');
     send(newCluster, 'b→a voteResponse term=1 granted');
@@ -102,7 +102,7 @@ describe('thesis 4: membership', () => {
   });
 
   it('4.1: a member responds to a vote request from a peer that is not in its configuration', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'x→b voteRequest term=1 last=0@0');
     expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ to: 'x', granted: true }]);
   });
@@ -181,7 +181,7 @@ describe('thesis 6: clients', () => {
   });
 
   it('6.4: a new leader delays reads until the no-op entry of its own term is committed', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
     send(cluster, 'b→a voteResponse term=1 granted');
@@ -240,7 +240,7 @@ describe('thesis 9.6: pre-vote', () => {
   });
 
   it('granting a pre-vote changes neither the term nor the persisted vote', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0 pre');
     send(cluster, 'c→b voteRequest term=1 last=0@0 pre');
     expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ granted: true }, { granted: true }]);

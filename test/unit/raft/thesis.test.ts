@@ -6,7 +6,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { toMemberId } from '../../support/raft/entries.js';
-import { Cluster, TICKS } from './support/cluster.js';
+import { RaftCluster, TICKS } from './support/cluster.js';
 import {
   createClusterWithLeader,
   ELECTION_TICKS,
@@ -42,7 +42,7 @@ describe('thesis 3.4: leader election', () => {
   });
 
   it('a member votes for at most one candidate per term, first come, first served', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0');
     send(cluster, 'c→b voteRequest term=1 last=0@0');
     expect(takeMessagesFrom(cluster, 'b')).toMatchObject([
@@ -52,7 +52,7 @@ describe('thesis 3.4: leader election', () => {
   });
 
   it('a candidate becomes a follower when it receives a heartbeat from the leader of its term', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
     expect(cluster.get('a').raft).toMatchObject({ role: 'candidate', term: 1 });
@@ -69,7 +69,7 @@ describe('thesis 3.4: leader election', () => {
         return randomValues.shift() ?? 0;
       },
     };
-    const cluster = new Cluster(['a', 'b', 'c'], { random });
+    const cluster = new RaftCluster(['a', 'b', 'c'], { random });
     expect(bounds).toContain(TICKS.electionTicksMax - TICKS.electionTicksMin + 1);
     randomValues.push(7);
     cluster.tick('a', ELECTION_TICKS);
@@ -81,7 +81,7 @@ describe('thesis 3.4: leader election', () => {
   });
 
   it('a candidate reverts to follower as soon as a majority rejects its pre-vote', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=0 pre refused');
     send(cluster, 'c→a voteResponse term=0 pre refused');
@@ -91,7 +91,7 @@ describe('thesis 3.4: leader election', () => {
 
 describe('thesis figure 3.2: safety properties', () => {
   it('election safety: at most one of two candidates in the same term wins', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
     cluster.tick('c', ELECTION_TICKS);
@@ -116,7 +116,7 @@ describe('thesis figure 3.2: safety properties', () => {
   });
 
   it('log matching: a follower accepts an append only if the previous index and term match its log', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x,y');
     send(cluster, 'a→b append term=2 prev=2@2 commit=0 3@2:z');
     send(cluster, 'a→b append term=2 prev=3@1 commit=0 4@2:z');
@@ -188,7 +188,7 @@ describe('thesis 3.6: safety', () => {
   ])(
     '3.6.1: a member votes only for a candidate whose log is at least as up to date (candidate has %s)',
     (_, last, granted) => {
-      const cluster = new Cluster(['a', 'b', 'c']);
+      const cluster = new RaftCluster(['a', 'b', 'c']);
       send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');
       cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
       cluster.take();
@@ -199,7 +199,7 @@ describe('thesis 3.6: safety', () => {
   );
 
   it('3.6.2: entries from earlier terms are not committed by counting replicas (script r03 covers figure 3.7)', () => {
-    const cluster = new Cluster(['a', 'b', 'c']);
+    const cluster = new RaftCluster(['a', 'b', 'c']);
     send(cluster, 'x→a append term=1 prev=0@0 commit=0 1@1:old');
     send(cluster, 'x→b append term=1 prev=0@0 commit=0 1@1:old');
     cluster.take();

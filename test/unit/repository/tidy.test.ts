@@ -153,7 +153,8 @@ describe('the repository', () => {
     expect(findUnusedFiles(src, [...ENTRY_POINTS, ...fakes])).toEqual([]);
     const testFiles = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
     const spawnedPrograms = [...tests.keys()].filter(
-      (path) => path.startsWith('test/support/programs/') || path === 'test/support/tier-setup.ts',
+      (path) =>
+        path.startsWith('test/support/programs/') || path === 'test/support/runner/tier-setup.ts',
     );
     expect(findUnusedFiles(tests, [...testFiles, ...spawnedPrograms])).toEqual([]);
     const unusedByTests = new Set(findUnusedFiles(new Map([...src, ...tests]), testFiles));
@@ -235,16 +236,17 @@ describe('the convention checks', () => {
     ['raft/node.ts', "import fs from 'node:fs';"],
     ['server/member.ts', "import { z } from '../protocols/grpc/server.js';"],
     ['server/member.ts', "import { z } from '../client/index.js';"],
-    ['server/member-api.ts', "import type { z } from './clients/connection.js';"],
     ['server/watches/watch-types.ts', "import type { z } from '../clients/connection.js';"],
-    ['server/leader/leader-duties.ts', "import type { z } from '../core.js';"],
+    ['server/leader/leader-duties.ts', "import type { z } from '../replica/replica.js';"],
+    ['protocols/dns/handler.ts', "import { z } from '../consul/json-entries.js';"],
+    ['format/units.ts', "import type { z } from '../client/index.js';"],
     ['protocols/http/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
     ['protocols/http/server.ts', "import type { z } from '../../server/core.js';"],
     ['client/index.ts', "import type { z } from '../server/service.js';"],
     ['client/index.ts', "import { Level } from 'level';"],
-    ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
+    ['cli/commands/status/command.ts', "import { z } from '../../../server/main.js';"],
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
     ['loose.ts', "import { z } from './model/ids.js';"],
   ])('the import layering check rejects this import in %s: %s', (path, source) => {
@@ -275,8 +277,8 @@ describe('the convention checks', () => {
   });
 
   test('every layer in the layer table has a directory', () => {
-    const missing = LAYERS.filter(({ folder }) => !existsSync(join(ROOT, 'src', folder)));
-    expect(missing.map(({ folder }) => folder)).toEqual([]);
+    const missing = Object.keys(LAYERS).filter((name) => !existsSync(join(ROOT, 'src', name)));
+    expect(missing).toEqual([]);
   });
 
   test.each([

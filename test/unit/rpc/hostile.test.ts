@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../src/gen/index.js';
 import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
 import { codec, schema } from '../../../src/rpc/service-definitions.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 
 const MESSAGE_NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
 

@@ -16,7 +16,7 @@ import {
   toSnapshotNodeMessage,
 } from '../../../src/rpc/proto-conversions.js';
 import { codec } from '../../../src/rpc/service-definitions.js';
-import { instance } from '../../support/instance.js';
+import { instance } from '../../support/builders/instance.js';
 
 const stat: NodeStat = {
   createRevision: asRevision(5),

@@ -1,9 +1,9 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { r1, setUpCredentials } from '../../support/credential-files.js';
-import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
+import { r1, setUpCredentials } from '../../support/security/credential-files.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 
 const { certDir, ca, memberKeyPair, files, read, getRejectionMessage } = await setUpCredentials();
 

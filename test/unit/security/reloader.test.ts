@@ -8,13 +8,13 @@ import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { CREDENTIALS_POLL_INTERVAL_MS } from '../../../src/security/limits.js';
 import { CredentialReloader } from '../../../src/security/tls/certificate-reloader.js';
 import type { CredentialFiles, Credentials } from '../../../src/security/tls/credentials.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   CertificateDir,
   type CertKeyPair,
   issueMemberCertificate,
   mintAuthority,
-} from '../../support/credentials.js';
-import { mentioning } from '../../support/errors.js';
+} from '../../support/security/credentials.js';
 
 const member = { cluster: 'demo', member: 'r1' };
 const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };

@@ -11,7 +11,7 @@ import {
   parseClientIdentities,
   parseMemberIdentities,
 } from '../../../src/security/tls/uri-identity.js';
-import { errorWith } from '../../support/errors.js';
+import { errorWith } from '../../support/assertions/errors.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };
 

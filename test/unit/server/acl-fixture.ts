@@ -7,7 +7,7 @@ import type { AclEntry } from '../../../src/model/node.js';
 import type { Delivery } from '../../../src/server/member-api.js';
 import type { Query } from '../../../src/server/read-query-types.js';
 import { NodeEvent } from '../../../src/state/node-event.js';
-import { eventWith } from '../../support/event-with.js';
+import { eventWith } from '../../support/builders/event-with.js';
 import { bytes, create } from '../../support/state/driver.js';
 import { rev, SingleMemberCluster, TestClient } from './support.js';
 

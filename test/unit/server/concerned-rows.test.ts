@@ -9,7 +9,7 @@ import type { CheckpointRow } from '../../../src/model/raft-log.js';
 import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/restore.js';
 import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { createSampleState } from '../../support/backup.js';
+import { createSampleState } from '../../support/builders/backup.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { expireCheck, managed, readInstance, ttlCheck } from '../../support/state/managed.js';
 

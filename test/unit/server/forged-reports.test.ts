@@ -12,7 +12,7 @@ import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
-import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/rollouts.js';
+import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/builders/rollouts.js';
 import { register, set } from '../../support/state/driver.js';
 import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/rbac-driver.js';
 

@@ -10,7 +10,7 @@ import {
   planMemberAction,
   planVoters,
 } from '../../../src/server/membership/membership-planner.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 
 const member = (name: string, incarnation = 1): ConfiguredMember => ({
   id: asMemberId(`${name}-${incarnation}`),

@@ -5,7 +5,7 @@ import { CallTimes, NO_CALLS } from '../../../src/lib/latency-histogram.js';
 import { limitServiceLabels } from '../../../src/server/metrics/metric-definitions.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
-import { useVirtualTimers } from '../../support/virtual-timers.js';
+import { useVirtualTimers } from '../../support/time/virtual-timers.js';
 
 test('a metrics scrape reflects the current state of the member', async () => {
   const metrics = createMetrics('0.1.0');

@@ -16,8 +16,9 @@ import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { executeQuery } from '../../../src/server/clients/queries.js';
 import { INSTANCES_COUNTED_PER_PAGE_MAX, POINT_READS_MAX } from '../../../src/server/limits.js';
 import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
-import { spec } from '../../support/instance.js';
-import { nameListToArray } from '../../support/names.js';
+import { spec } from '../../support/builders/instance.js';
+import { nameListToArray } from '../../support/builders/names.js';
+import { makeServiceHealth } from '../../support/builders/summary.js';
 import {
   bytes,
   create,
@@ -30,7 +31,6 @@ import {
   setAcl,
   setQuota,
 } from '../../support/state/driver.js';
-import { makeServiceHealth } from '../../support/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import { rev, SingleMemberCluster, sid } from './support.js';
 import { WatchFixture } from './watch-fixture.js';

@@ -8,7 +8,7 @@ import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { ReadRequest } from '../../../src/server/member-api.js';
 import { WatchHub } from '../../../src/server/watches/watch-dispatcher.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { makeServiceHealth } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/builders/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import { createStandaloneConnection, rev } from './support.js';
 

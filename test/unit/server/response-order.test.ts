@@ -10,8 +10,8 @@ import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/read-scheduler.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { WatchStart } from '../../../src/server/member-api.js';
+import { makeServiceHealth } from '../../support/builders/summary.js';
 import { create } from '../../support/state/driver.js';
-import { makeServiceHealth } from '../../support/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import {
   createStandaloneConnection,

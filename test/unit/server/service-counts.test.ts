@@ -8,7 +8,7 @@ import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { spec } from '../../support/instance.js';
+import { spec } from '../../support/builders/instance.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };

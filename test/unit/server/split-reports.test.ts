@@ -12,7 +12,7 @@ import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-
 import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { type AccessDenial, ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { SPLIT_REPORTERS_MAX } from '../../../src/server/limits.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { register, set } from '../../support/state/driver.js';
 import {
   createEnforcingDriver,

@@ -8,7 +8,7 @@ import type { CommandBody } from '../../../src/model/command.js';
 import type { TreeEvent } from '../../../src/model/event.js';
 import { isWithin, parentPath } from '../../../src/model/path.js';
 import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 import { create, remove, set } from '../../support/state/driver.js';
 import { type EventsDelivery, WatchFixture } from './watch-fixture.js';
 

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
-import { Cluster } from '../../sim/cluster.js';
+import { SimulatedCluster } from '../../sim/cluster.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
@@ -21,7 +21,7 @@ const NO_FAULTS = {
 };
 
 /** Removes a member from the cluster. Its process exits as soon as it learns of the removal. */
-async function removeMember(sim: SimMember, cluster: Cluster): Promise<void> {
+async function removeMember(sim: SimMember, cluster: SimulatedCluster): Promise<void> {
   const request = {
     action: 'remove',
     name: sim.name,
@@ -41,7 +41,11 @@ test.each([1, 3])(
   'a client is still served after all %i initial members have been replaced',
   async (initialSize) => {
     const world = new World(7_100_167);
-    const cluster = new Cluster(world, { ...drawSwarm(world), ...NO_FAULTS, members: initialSize });
+    const cluster = new SimulatedCluster(world, {
+      ...drawSwarm(world),
+      ...NO_FAULTS,
+      members: initialSize,
+    });
     const initialMembers = [...cluster.members];
     const machine = new Machine({
       cluster,

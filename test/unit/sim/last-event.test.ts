@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { Delivery } from '../../../src/server/member-api.js';
 import { WhiteBoxChecker } from '../../sim/checkers/inside/white-box-checker.js';
-import { Cluster } from '../../sim/cluster.js';
+import { SimulatedCluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
@@ -16,7 +16,7 @@ const NO_FAULTS = { members: 3, network: LINK, linksDiffer: false, diskDelayMsMa
 
 test('the simulator records when an entry was applied, even if the leader crashes while responding to it', async () => {
   const world = new World(1);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...NO_FAULTS });
+  const cluster = new SimulatedCluster(world, { ...drawSwarm(world), ...NO_FAULTS });
   const inspector = new WhiteBoxChecker(cluster);
   const advance = (ms: number) => world.run(ms, () => inspector.step());
   for (const sim of cluster.members) sim.start();

@@ -4,7 +4,7 @@
  */
 
 import { range, testSeeds } from '../../sim/range.js';
-import { sampleRows } from '../../support/property-runs.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 import { FIXED_SEED } from '../../tiers.mjs';
 
 testSeeds(sampleRows(range(FIXED_SEED, 4), 2), 'fixed seeds');

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { DISK_HUNG_MS } from '../../../src/server/limits.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
-import { sampleRows } from '../../support/property-runs.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 
 /** The slow members by position. The leader is the first. */
 const SLOW_SETS = [[0], [1], [0, 1], [1, 2], [0, 1, 2]];

@@ -13,8 +13,8 @@ import { NULL_DATA } from '../../../src/model/node.js';
 import type { DirtyRows } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { StoredDigest } from '../../../src/state/stored-digest.js';
-import { eventWith } from '../../support/event-with.js';
-import { propertyRuns } from '../../support/property-runs.js';
+import { eventWith } from '../../support/builders/event-with.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
 import {
   create,
   Driver,

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NameList } from '../../../src/model/node.js';
 import { ChildList } from '../../../src/state/child-list.js';
-import { nameListToArray } from '../../support/names.js';
+import { nameListToArray } from '../../support/builders/names.js';
 
 interface Child {
   readonly path: string;

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/id-types.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
 import { QuotaRecord } from '../../../src/state/quotas.js';
-import { collectGarbage } from '../../support/garbage-collection.js';
+import { collectGarbage } from '../../support/runner/garbage-collection.js';
 
 function drain(tracker: DirtyTracker): void {
   const rows = tracker.takeDirty(asRevision(1));

@@ -8,7 +8,7 @@ import type { TreeEvent } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import { EventHistory } from '../../../src/state/event-history.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { eventWith } from '../../support/event-with.js';
+import { eventWith } from '../../support/builders/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
 import { customCheck, managed } from '../../support/state/managed.js';
 import { anyWideScript } from './script-generators.js';

@@ -4,7 +4,7 @@ import { decodeInstance } from '../../../src/codec/instance.js';
 import { LOCAL_MEMBER_IDENTITY, type Rule } from '../../../src/model/access.js';
 import { TOKEN_EXPIRED } from '../../../src/model/audit-records.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { register, START_TIME_MS } from '../../support/state/driver.js';
 import {
   A,

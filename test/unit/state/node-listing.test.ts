@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { CreationOrder } from '../../../src/model/node.js';
 import { comparePaths } from '../../../src/model/path.js';
 import { SUBTREE_WALK_NODES_MAX } from '../../../src/state/limits.js';
-import { nameListToArray } from '../../support/names.js';
+import { nameListToArray } from '../../support/builders/names.js';
 import {
   bytes,
   create,

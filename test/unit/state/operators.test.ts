@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { SetOverride, SetSettings } from '../../../src/model/command.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,
   create,

@@ -7,7 +7,7 @@ import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { RULES_MAX } from '../../../src/model/limits.js';
 import { TreeState } from '../../../src/state/state-tables.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,
   create,

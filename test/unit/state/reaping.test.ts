@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
 import type { Reapable } from '../../../src/state/state-machine.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,
   create,

@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import { asRevision, asTerm, NO_SESSION } from '../../../src/model/id-types.js';
-import { createSampleState } from '../../support/backup.js';
+import { createSampleState } from '../../support/builders/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
 
 const listSessions = ({ tree }: Driver) =>

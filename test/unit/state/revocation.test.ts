@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { bytes, create, openBody, register } from '../../support/state/driver.js';
 import {
   AUDIT_INFO,

@@ -11,7 +11,7 @@ import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import type { ApplyResult } from '../../../src/state/state-machine.js';
-import { spec } from '../../support/instance.js';
+import { spec } from '../../support/builders/instance.js';
 import {
   bytes,
   create,

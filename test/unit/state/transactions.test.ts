@@ -13,7 +13,7 @@ import type {
   TransactOperation,
   TreeOperation,
 } from '../../../src/model/command.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { bytes, create, Driver, remove, rev, set, sid } from '../../support/state/driver.js';
 
 const transact = (operations: TransactOperation[], guards: Guard[] = []): Transact => ({

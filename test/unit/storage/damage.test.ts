@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import type { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { mentioning } from '../../support/errors.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import {
   createRandom,
   createStoppingDisk,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 const HOUR_MS = 3_600_000;
 

@@ -7,8 +7,8 @@ import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
 import { handleJoinRequest } from '../../../src/transport/joining.js';
+import { mentioning } from '../../support/assertions/errors.js';
 import { CLUSTER, Recorder } from '../../support/contract/transport.js';
-import { mentioning } from '../../support/errors.js';
 
 test.each([
   ['r 2', 'r2', 'r2:8656'],

@@ -1,7 +1,7 @@
 /** Tests resolving the host names of members while DNS servers do not respond. */
 import { beforeEach, expect, test } from 'vitest';
 import { type NameResolvers, resolveHostName } from '../../../src/transport/address-resolution.js';
-import { advanceUntilSettled, useVirtualTimers } from '../../support/virtual-timers.js';
+import { advanceUntilSettled, useVirtualTimers } from '../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 

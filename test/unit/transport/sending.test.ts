@@ -31,8 +31,8 @@ import {
 } from '../../../src/transport/link/frame.js';
 import { encodePayloads } from '../../../src/transport/transport.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
-import { collectGarbage } from '../../support/garbage-collection.js';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
+import { collectGarbage } from '../../support/runner/garbage-collection.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const A = memberId('a');
 const B = memberId('b');

@@ -19,7 +19,7 @@ import {
   fromConsulWeight,
   toCatalogId,
   toInstanceTags,
-} from '../../../protocols/consul/metadata.js';
+} from '../../../protocols/consul-common/metadata.js';
 import {
   forEachInBatches,
   type MirrorSource,

@@ -16,8 +16,8 @@ import { withTimeout } from '../../../lib/time/timeout.js';
 import { describeCause, Failure } from '../../errors.js';
 import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
-import { coalesceLatest, describeFailedHook, runHook } from '../../watch/hooks.js';
-import { type ServiceUpdate, watchService } from '../../watch/service-updates.js';
+import { coalesceLatest, describeFailedHook, runHook } from '../watch/hooks.js';
+import { type ServiceUpdate, watchService } from '../watch/service-updates.js';
 import { HostResolver, LOOKUP_TTL_MS, type Resolutions } from './host-resolver.js';
 import { isHostName, type Template, toTemplateServers, validateServer } from './template.js';
 

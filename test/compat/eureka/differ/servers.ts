@@ -3,9 +3,9 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { TestCluster } from '../../../support/cluster.js';
-import { Program, removeDir } from '../../../support/languages.js';
-import { freePorts } from '../../../support/ports.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { Program, removeDir } from '../../../support/system/languages.js';
 import { FAST_STARTUP_FLAGS } from '../../../support/zookeeper/java.js';
 import { fetchJars, findMissingMavenTools } from '../../../support/zookeeper/maven.js';
 
@@ -25,7 +25,7 @@ type RegisterCleanup = (cleanup: () => Promise<void>) => void;
 export async function startServers(onEnd: RegisterCleanup): Promise<ServerPorts | string> {
   const eureka = findMissingMavenTools() ?? (await startEureka(onEnd));
   if (typeof eureka === 'string') return eureka;
-  const cluster = await TestCluster.start({ members: 1, eureka: true, onEnd });
+  const cluster = await ProcessCluster.start({ members: 1, eureka: true, onEnd });
   await cluster.untilLeader();
   return { eureka, rollcall: cluster.members[0]!.eurekaPort! };
 }

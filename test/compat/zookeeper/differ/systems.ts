@@ -3,9 +3,9 @@
  * the ZooKeeper adapter. To validate the comparison itself, the second server can be another real
  * ZooKeeper.
  */
-import { TestCluster } from '../../../support/cluster.js';
-import { until } from '../../../support/drill.js';
-import { freePorts } from '../../../support/ports.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { until } from '../../../support/fault-injection/drill.js';
+import { freePorts } from '../../../support/network/ports.js';
 import { startStandalone } from '../../../support/zookeeper/standalone.js';
 import type { ServerPorts } from './differ.js';
 import { Janitor } from './janitor.js';
@@ -34,7 +34,7 @@ async function startZooKeeper(onEnd: RegisterCleanup): Promise<number> {
 async function startRollcall(onEnd: RegisterCleanup): Promise<number> {
   const [port] = (await freePorts(1)) as [number];
   const flags = ['--zookeeper', '--zookeeper-port', String(port)];
-  await TestCluster.start({ members: 1, flags, onEnd });
+  await ProcessCluster.start({ members: 1, flags, onEnd });
   await until(() => Janitor.acceptsSessions(port), 'the ZooKeeper adapter accepts sessions');
   await until(() => Janitor.preservesNull(port), 'the cluster version has been raised');
   return port;

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { writeBackup } from '../../../../src/backup/backup-file.js';
-import { createSampleState, generateBackupBlocks } from '../../../support/backup.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
-import { temporaryDirectory } from '../../../support/temporary-directory.js';
+import { createSampleState, generateBackupBlocks } from '../../../support/builders/backup.js';
+import { SmallDisk, tmpfsMissing } from '../../../support/fault-injection/small-disk.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
 
 const execFile = promisify(start);
 

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { setUpCertCommand } from '../../../support/cli/cert.js';
-import { opensslMissing } from '../../../support/openssl.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { opensslMissing } from '../../../support/security/openssl.js';
 
 const { pathOf } = setUpCertCommand();
 

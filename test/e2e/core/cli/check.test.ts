@@ -9,15 +9,15 @@ import { HealthImplementation } from 'grpc-health-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { type Client, connect } from '../../../../src/client/index.js';
+import { normalizeOutput } from '../../../support/assertions/process-output.js';
 import {
   findClosedPort,
   listen,
   startGrpcServer,
   startHttpServer,
 } from '../../../support/cli/check/servers.js';
-import { TestCluster } from '../../../support/cluster.js';
-import { normalizeOutput } from '../../../support/process-output.js';
-import { type Process, Processes } from '../../../support/processes.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { type Process, Processes } from '../../../support/system/processes.js';
 
 const processes = new Processes();
 const FAST_CHECK_FLAGS = '--check-interval 100ms --check-timeout 200ms --check-fall 2'.split(' ');
@@ -27,7 +27,7 @@ let closeCluster: () => Promise<void>;
 let client: Client;
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     members: 1,
     onEnd: (close) => (closeCluster = close),
   });

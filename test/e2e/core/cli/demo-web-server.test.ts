@@ -7,9 +7,9 @@ import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type InstanceEvent } from '../../../../src/client/index.js';
-import { MAIN } from '../../../support/cluster.js';
+import { MAIN } from '../../../support/clusters/processes.js';
+import { FaultProxy } from '../../../support/fault-injection/tcp-proxy.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
-import { FaultProxy } from '../../../support/proxy.js';
 
 const PROGRAM = join(dirname(MAIN), 'web-server.js');
 

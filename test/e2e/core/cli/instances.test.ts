@@ -4,9 +4,9 @@
  * IDs protected.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestCluster } from '../../../support/cluster.js';
-import { freePorts } from '../../../support/ports.js';
-import { type Process, Processes } from '../../../support/processes.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { type Process, Processes } from '../../../support/system/processes.js';
 
 interface Line {
   readonly type: string;
@@ -30,7 +30,7 @@ let watch: Process;
 let ports: number[];
 
 beforeAll(async () => {
-  const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  const cluster = await ProcessCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   ports = await freePorts(4);
   watch = processes.start('watch', 'web', '-o', 'json');

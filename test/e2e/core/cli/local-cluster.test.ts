@@ -16,10 +16,10 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { TestCluster } from '../../../support/cluster.js';
-import { freeBasePort } from '../../../support/ports.js';
-import { extractNumbers, normalizeOutput } from '../../../support/process-output.js';
-import { Process } from '../../../support/processes.js';
+import { extractNumbers, normalizeOutput } from '../../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { freeBasePort } from '../../../support/network/ports.js';
+import { Process } from '../../../support/system/processes.js';
 
 function createTempDir(): string {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-e2e-'));
@@ -247,7 +247,7 @@ test('`serve` rejects invalid flags with a message and creates no data directory
 });
 
 test('a member exits cleanly on SIGTERM while it waits for the other initial members', async () => {
-  const cluster = await TestCluster.create({ members: 3 });
+  const cluster = await ProcessCluster.create({ members: 3 });
   cluster.start('r1');
   await until(() => existsSync(cluster.member('r1').dataDir), 'r1 creates its data directory');
   expect(await cluster.stop('r1')).toEqual({ code: 0, signal: null });

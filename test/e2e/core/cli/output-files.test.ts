@@ -6,8 +6,8 @@ import { execFileSync } from 'node:child_process';
 import { lstatSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { setUpWrites } from '../../../support/atomic-write-setup.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { setUpWrites } from '../../../support/storage/atomic-write-setup.js';
 
 test('an output file that is a pipe is written to and stays a pipe, even through a symlink', async () => {
   const { dir, pathTo, write } = setUpWrites();

@@ -16,8 +16,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import { useSingleMemberCluster } from '../../../support/one-member.js';
-import { normalizeOutput } from '../../../support/process-output.js';
+import { normalizeOutput } from '../../../support/assertions/process-output.js';
+import { useSingleMemberCluster } from '../../../support/clusters/one-member.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 let dir: string;

@@ -5,8 +5,8 @@ import { basename } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { MAIN } from '../../../support/cluster.js';
-import { temporaryDirectory } from '../../../support/temporary-directory.js';
+import { MAIN } from '../../../support/clusters/processes.js';
+import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
 
 it('building the CLI’s commands does not load gRPC, which would slow down --help and --version', () => {
   const program = new URL('../../../../dist/cli/program.js', import.meta.url);

@@ -8,19 +8,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { MAIN, TestCluster } from '../../../support/cluster.js';
-import { until } from '../../../support/drill.js';
-import { mentioning } from '../../../support/errors.js';
-import { normalizeOutput } from '../../../support/process-output.js';
-import { Process, Processes, type ProcessResult } from '../../../support/processes.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { normalizeOutput } from '../../../support/assertions/process-output.js';
+import { MAIN, ProcessCluster } from '../../../support/clusters/processes.js';
+import { until } from '../../../support/fault-injection/drill.js';
+import { Process, Processes, type ProcessResult } from '../../../support/system/processes.js';
 
 const processes = new Processes();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
-  cluster = await TestCluster.start({ members: 1, zookeeper: true, onEnd });
+  cluster = await ProcessCluster.start({ members: 1, zookeeper: true, onEnd });
   processes.endpoints = cluster.endpoints;
 });
 

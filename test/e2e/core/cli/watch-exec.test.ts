@@ -6,9 +6,13 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import {
+  type Notification,
+  runHook,
+  toHookInput,
+} from '../../../../src/cli/commands/watch/hooks.js';
 import { toInstanceJson } from '../../../../src/cli/json-output.js';
-import { type Notification, runHook, toHookInput } from '../../../../src/cli/watch/hooks.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 const EVENT: Notification = {
   type: 'join',

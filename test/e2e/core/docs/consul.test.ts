@@ -2,8 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { DocsShell } from '../../../support/docs/shell.js';
-import { hasCommand } from '../../../support/languages.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { hasCommand } from '../../../support/system/languages.js';
 
 const DOC_URL = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

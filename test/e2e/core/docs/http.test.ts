@@ -8,8 +8,8 @@ import { expect, test } from 'vitest';
 import { formatRoutes } from '../../../../src/protocols/http/router.js';
 import { ROUTES } from '../../../../src/protocols/http/routes/route-table.js';
 import { DocsShell } from '../../../support/docs/shell.js';
-import { hasCommand } from '../../../support/languages.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { hasCommand } from '../../../support/system/languages.js';
 
 const DOC_URL = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

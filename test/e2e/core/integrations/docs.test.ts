@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
-import { freePorts } from '../../../support/ports.js';
+import { freePorts } from '../../../support/network/ports.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const GUIDE_TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'integrations.md'), 'utf8');

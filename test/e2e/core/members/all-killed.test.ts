@@ -6,17 +6,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { TestCluster } from '../../../support/cluster.js';
+import { TreeMirror } from '../../../support/assertions/tree-mirror.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
 import {
   formatSeconds,
   printProgress,
   recordMeasurement,
   scaled,
   until,
-} from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-instances.js';
-import { TreeMirror } from '../../../support/tree-mirror.js';
-import { WriteLoad } from '../../../support/write-load.js';
+} from '../../../support/fault-injection/drill.js';
+import { LiveInstances } from '../../../support/load/live-instances.js';
+import { WriteLoad } from '../../../support/load/write-load.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const RESTART_ORDERS = [
@@ -30,7 +30,7 @@ const RESTART_ORDERS = [
  */
 const SESSION_MS = 30_000;
 
-async function restartAll(cluster: TestCluster, order: readonly string[]): Promise<void> {
+async function restartAll(cluster: ProcessCluster, order: readonly string[]): Promise<void> {
   await Promise.all(cluster.members.map(({ name }) => cluster.kill(name)));
   for (const name of order) {
     cluster.start(name);
@@ -40,7 +40,7 @@ async function restartAll(cluster: TestCluster, order: readonly string[]): Promi
 }
 
 test('writes, sessions and watches survive when all members are killed under load and restarted in another order', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await ProcessCluster.start();
   const { endpoints } = cluster;
   const client = connect(endpoints);
   onTestFinished(() => client.close());

@@ -9,20 +9,20 @@ import { credentials, Client as GrpcClient, type ServiceError, status } from '@g
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
 import { encodeFrame } from '../../../../src/transport/link/frame.js';
-import { TestCluster } from '../../../support/cluster.js';
-import { seed, until } from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-instances.js';
-import { logEvents } from '../../../support/process-output.js';
-import { createSeededRandom } from '../../../support/proxy.js';
-import { RawLink } from '../../../support/raw-link.js';
-import { WriteLoad } from '../../../support/write-load.js';
+import { logEvents } from '../../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { seed, until } from '../../../support/fault-injection/drill.js';
+import { createSeededRandom } from '../../../support/fault-injection/tcp-proxy.js';
+import { LiveInstances } from '../../../support/load/live-instances.js';
+import { WriteLoad } from '../../../support/load/write-load.js';
+import { RawLink } from '../../../support/transport/raw-link.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const random = createSeededRandom(seed);
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const passThrough = (bytes: Buffer): Buffer => bytes;
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 let catalog: LiveInstances;
 let pids: (number | undefined)[];
@@ -30,7 +30,7 @@ const cleanups: (() => Promise<void>)[] = [];
 
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
-  cluster = await TestCluster.start({ onEnd });
+  cluster = await ProcessCluster.start({ onEnd });
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { freeBasePort, freePorts } from '../../../support/ports.js';
-import { exitMessage, normalizeOutput } from '../../../support/process-output.js';
-import { Process } from '../../../support/processes.js';
+import { exitMessage, normalizeOutput } from '../../../support/assertions/process-output.js';
+import { freeBasePort, freePorts } from '../../../support/network/ports.js';
+import { Process } from '../../../support/system/processes.js';
 
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-configuration-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
-import { TestCluster } from '../../../support/cluster.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
 import {
   formatSeconds,
   printProgress,
@@ -13,9 +13,9 @@ import {
   scaled,
   summarizeDurations,
   until,
-} from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-instances.js';
-import { WriteLoad } from '../../../support/write-load.js';
+} from '../../../support/fault-injection/drill.js';
+import { LiveInstances } from '../../../support/load/live-instances.js';
+import { WriteLoad } from '../../../support/load/write-load.js';
 
 const REGISTERED_CLIENTS = 6;
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
@@ -29,7 +29,7 @@ const POST_FAULT_MS = scaled(700, 2_000);
 const REST_MS = scaled(300, 2_000);
 const HANG_MS = scaled(3_000, 5_000);
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 let catalog: LiveInstances;
 const cleanups: (() => Promise<void>)[] = [];
@@ -40,7 +40,7 @@ const cleanups: (() => Promise<void>)[] = [];
  */
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
-  cluster = await TestCluster.start({ onEnd });
+  cluster = await ProcessCluster.start({ onEnd });
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());

@@ -14,7 +14,7 @@ import { InboundLink } from '../../../../src/transport/link/inbound.js';
 import { OutboundLink } from '../../../../src/transport/link/peer-link.js';
 import { PeerHandshake } from '../../../../src/transport/peer-auth.js';
 import { CLUSTER, memberId } from '../../../support/contract/transport.js';
-import { helloFrame } from '../../../support/raw-link.js';
+import { helloFrame } from '../../../support/transport/raw-link.js';
 
 const clusterEpoch = initialEpoch(CLUSTER);
 const createHello = (name: string): PeerHello => {

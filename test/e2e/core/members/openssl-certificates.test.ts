@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readCredentials } from '../../../../src/security/tls/credentials.js';
 import { parseMemberIdentities } from '../../../../src/security/tls/uri-identity.js';
-import { r1, setUpCredentials } from '../../../support/credential-files.js';
-import { errorWith } from '../../../support/errors.js';
-import { opensslMissing } from '../../../support/openssl.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { r1, setUpCredentials } from '../../../support/security/credential-files.js';
+import { opensslMissing } from '../../../support/security/openssl.js';
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
 const { certDir, ca, read, getRejectionMessage } = await setUpCredentials();

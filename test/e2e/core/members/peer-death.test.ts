@@ -14,9 +14,9 @@ import {
   type PeerProbeResult,
 } from '../../../../src/transport/link/peer-link.js';
 import { createSocketTransport } from '../../../../src/transport/socket-transport.js';
-import { createBlackholePort } from '../../../support/blackhole-port.js';
 import { CLUSTER, memberId, Recorder, until } from '../../../support/contract/transport.js';
-import { helloFrame } from '../../../support/raw-link.js';
+import { createBlackholePort } from '../../../support/fault-injection/blackhole-port.js';
+import { helloFrame } from '../../../support/transport/raw-link.js';
 import { silentLogger } from '../../../support/transport/support.js';
 
 const cleanups: (() => unknown)[] = [];

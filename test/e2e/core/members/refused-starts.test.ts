@@ -8,20 +8,20 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
-import { TestCluster } from '../../../support/cluster.js';
-import { until } from '../../../support/drill.js';
-import { freePorts } from '../../../support/ports.js';
-import { exitMessage, normalizeOutput } from '../../../support/process-output.js';
-import { Process, type ProcessResult } from '../../../support/processes.js';
-import { WriteLoad } from '../../../support/write-load.js';
+import { exitMessage, normalizeOutput } from '../../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { until } from '../../../support/fault-injection/drill.js';
+import { WriteLoad } from '../../../support/load/write-load.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { Process, type ProcessResult } from '../../../support/system/processes.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     onEnd: (close) => {
       closeCluster = close;
     },

@@ -6,8 +6,8 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../../support/ports.js';
-import { Process, Processes } from '../../../support/processes.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { Process, Processes } from '../../../support/system/processes.js';
 
 const processes = new Processes();
 afterAll(() => processes.stopAll());

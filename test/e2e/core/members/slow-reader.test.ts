@@ -9,10 +9,15 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
 import { WatchScope } from '../../../../src/gen/index.js';
 import { HISTORY_BYTES_MAX } from '../../../../src/model/limits.js';
-import { TestCluster, type TestMember } from '../../../support/cluster.js';
-import { printProgress, recordMeasurement, scaled, until } from '../../../support/drill.js';
-import { RawStream } from '../../../support/raw-stream.js';
-import { faultyMemberLaunch } from '../../../support/strace.js';
+import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
+import {
+  printProgress,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../../support/fault-injection/drill.js';
+import { faultyMemberLaunch } from '../../../support/fault-injection/strace.js';
+import { RawStream } from '../../../support/protocols/grpc/raw-stream.js';
 
 const INSTANCES = 10;
 const CHANGES = scaled(1_500, 100_000);
@@ -130,7 +135,7 @@ function trackPeakMemory(member: TestMember): () => number {
 
 test('clients that stop reading catch up with a snapshot or coalesced changes, while other watchers receive every change', async () => {
   const launch = faultyMemberLaunch({ limits: { HISTORY_BYTES_MAX: HISTORY_BYTES } });
-  const cluster = await TestCluster.start({ launch });
+  const cluster = await ProcessCluster.start({ launch });
   const leader = await cluster.untilLeader();
   const member = cluster.members.find(({ name }) => name !== leader)!;
   const writer = connectClient(cluster.member(leader).clientAddress);

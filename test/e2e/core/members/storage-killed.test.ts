@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openStorage } from '../../../../src/storage/open-storage.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
 import { expectedEntries, formatEntries } from '../../../support/storage/wal-support.js';
-import { temporaryDirectory } from '../../../support/temporary-directory.js';
 
 describe('storage in a real directory', () => {
   let directory: string;

@@ -7,15 +7,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { TestCluster } from '../../../support/cluster.js';
-import { normalizeOutput } from '../../../support/process-output.js';
-import { Processes } from '../../../support/processes.js';
+import { normalizeOutput } from '../../../support/assertions/process-output.js';
+import { ProcessCluster } from '../../../support/clusters/processes.js';
+import { Processes } from '../../../support/system/processes.js';
 
 /** Test timeout, long enough for several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;
 
 const processes = new Processes();
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let closeCluster: () => Promise<void>;
 let certDir: string;
 let tlsFlags: readonly string[];
@@ -25,7 +25,7 @@ beforeAll(async () => {
   await processes.run('cert', 'init', '--dir', certDir);
   await processes.run('cert', 'member', 'r1', '--dir', certDir);
   await processes.run('cert', 'client', 'web', '--dir', certDir);
-  cluster = await TestCluster.start({
+  cluster = await ProcessCluster.start({
     members: 1,
     flags: ['--tls-dir', certDir],
     onEnd: (close) => (closeCluster = close),

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { type PackResult, pack } from '../../../support/npm-pack.js';
+import { type PackResult, pack } from '../../../support/system/npm-pack.js';
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));

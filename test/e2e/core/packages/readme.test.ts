@@ -18,11 +18,11 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { SUGGESTED_COMMANDS } from '../../../../src/cli/demo/screen.js';
-import { MAIN } from '../../../support/cluster.js';
+import { MAIN } from '../../../support/clusters/processes.js';
 import { killProcessGroup } from '../../../support/docs/shell.js';
-import { pack } from '../../../support/npm-pack.js';
-import { freeBasePort, freePorts } from '../../../support/ports.js';
-import { Process } from '../../../support/processes.js';
+import { freeBasePort, freePorts } from '../../../support/network/ports.js';
+import { pack } from '../../../support/system/npm-pack.js';
+import { Process } from '../../../support/system/processes.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { MAIN } from '../../../support/cluster.js';
+import { MAIN } from '../../../support/clusters/processes.js';
 import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));

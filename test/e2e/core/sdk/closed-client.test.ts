@@ -8,9 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, credentials, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { closeClient, openClient } from '../../../../src/rpc/dedicated-channel.js';
-import { createBlackholePort } from '../../../support/blackhole-port.js';
-import { freePorts } from '../../../support/ports.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
+import { createBlackholePort } from '../../../support/fault-injection/blackhole-port.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 const BACKOFF_MS = 300;
 

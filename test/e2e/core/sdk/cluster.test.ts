@@ -8,15 +8,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, InstanceEvent } from '../../../../src/client/index.js';
 import { connect } from '../../../../src/client/index.js';
-import { TestCluster, type TestMember } from '../../../support/cluster.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 const cleanups: (() => Promise<void>)[] = [];
 const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ members: 3, onEnd });
+  cluster = await ProcessCluster.start({ members: 3, onEnd });
 });
 
 afterAll(async () => {

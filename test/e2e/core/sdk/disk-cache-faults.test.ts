@@ -11,9 +11,9 @@ import {
   createListSource,
   instance,
 } from '../../../support/client/disk-cache-setup.js';
-import { until } from '../../../support/drill.js';
-import { skipIfMissing } from '../../../support/skip-if-missing.js';
-import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
+import { until } from '../../../support/fault-injection/drill.js';
+import { SmallDisk, tmpfsMissing } from '../../../support/fault-injection/small-disk.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
 
 describe("the client's disk cache", () => {
   test('the disk cache keeps the previous list and logs a warning when the disk is full', async (context) => {

@@ -7,14 +7,14 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { TestCluster, type TestMember } from '../../../support/cluster.js';
+import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 const cleanups: (() => Promise<void>)[] = [];
 const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ members: 1, onEnd });
+  cluster = await ProcessCluster.start({ members: 1, onEnd });
 });
 
 afterAll(async () => {

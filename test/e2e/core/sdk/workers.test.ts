@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 
 const WORKERS = fileURLToPath(new URL('../../../support/programs/workers.mjs', import.meta.url));
 const TIMEOUT_MS = 60_000;

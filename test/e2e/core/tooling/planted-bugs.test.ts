@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseSync } from 'rolldown/utils';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { plantedBugs } from '../../../support/planted-bugs.js';
+import { plantedBugs } from '../../../support/fault-injection/planted-bugs.js';
 import { WORLDS } from '../../../support/raft/worlds/published.js';
 import { compile } from '../../../tools/builds.mjs';
 

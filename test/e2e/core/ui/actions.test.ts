@@ -7,8 +7,8 @@ import {
   findAccessibilityViolations,
   measureHorizontalOverflow,
   NARROW_VIEWPORT,
-} from '../../../support/browser.js';
-import { useUiFixture } from '../../../support/ui-fixture.js';
+} from '../../../support/ui/browser.js';
+import { useUiFixture } from '../../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 

@@ -6,8 +6,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { checkIssuerKeys } from '../../../../src/cli/commands/access.js';
 import { connect } from '../../../../src/client/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { AUDIENCE, TestIssuer } from '../../../support/issuer.js';
-import { redact } from '../../../support/redact.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { AUDIENCE, TestIssuer } from '../../../support/security/issuer.js';
 
 test('reports the reason when members cannot fetch the keys of a JWT issuer', async () => {
   const issuer = await TestIssuer.start();

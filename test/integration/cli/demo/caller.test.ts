@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { DemoCaller } from '../../../../src/cli/demo/demo.js';
 import { connect } from '../../../../src/client/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 test('the demo caller completes in-flight requests on stop and does not count them as failed', async () => {

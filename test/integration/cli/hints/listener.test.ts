@@ -15,8 +15,8 @@ import {
 } from '../../../../src/cli/hints/connection-failure.js';
 import { connect } from '../../../../src/client/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { createAuthority } from '../../../support/certificates.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 
 async function listen(server: Server): Promise<string> {
   server.listen(0, '127.0.0.1');

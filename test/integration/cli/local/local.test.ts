@@ -16,7 +16,7 @@ import {
 } from '../../../../src/cli/local-cluster.js';
 import { OPTIONAL_LISTENERS } from '../../../../src/protocols/listener-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { redact } from '../../../support/redact.js';
+import { redact } from '../../../support/assertions/redact.js';
 
 function createTempDir(): string {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));

@@ -9,8 +9,8 @@ import {
   EndpointSliceCache,
   KubernetesSource,
 } from '../../../../src/cli/commands/mirror/kubernetes-source.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 import { startHttpServer } from '../../../support/cli/check/servers.js';
-import { mentioning } from '../../../support/errors.js';
 
 const SERVICE = 'kubernetes.io/service-name';
 const UP = { ready: true, serving: true, terminating: false };

@@ -16,7 +16,7 @@ import { encodeInstance, instancePath } from '../../../../src/codec/instance.js'
 import { Secret } from '../../../../src/lib/secret.js';
 import type { InstanceSpec } from '../../../../src/model/instance.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 
 const SERVICES = 5;
 const PER_SERVICE = 200;

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   createCaller,
   GRPC_JS_VERSIONS,

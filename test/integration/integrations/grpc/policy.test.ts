@@ -9,7 +9,8 @@ import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { collectUncaught } from '../../../support/assertions/uncaught.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   type Caller,
   createCaller,
@@ -17,7 +18,6 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { collectUncaught } from '../../../support/uncaught.js';
 
 const UNAVAILABLE = 14;
 const INVALID = 3;

@@ -8,8 +8,8 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } fro
 import type { Client } from '../../../../src/client/index.js';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   type Caller,
   createCaller,

@@ -9,8 +9,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery, Registration } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   createCaller,
   GRPC_JS_VERSIONS,

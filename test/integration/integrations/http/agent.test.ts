@@ -9,9 +9,9 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { AgentOptions, ServiceAgent } from '../../../../src/integrations/http/agent/index.js';
 import { createAgent } from '../../../../src/integrations/http/agent/index.js';
-import { until } from '../../../support/drill.js';
+import { collectUncaught } from '../../../support/assertions/uncaught.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
-import { collectUncaught } from '../../../support/uncaught.js';
 
 let world: HttpFixture;
 const agents: ServiceAgent[] = [];

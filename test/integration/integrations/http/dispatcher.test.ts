@@ -12,8 +12,8 @@ import {
   type ServiceDispatcher,
 } from '../../../../src/integrations/http/index.js';
 import { DISPATCHER_SERVICES_MAX } from '../../../../src/model/client-limits.js';
-import { until } from '../../../support/drill.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   countByServer,
   fetchServerName,

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createFetch } from '../../../../src/integrations/http/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
 
 let world: HttpFixture;

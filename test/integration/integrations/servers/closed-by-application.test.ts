@@ -13,9 +13,9 @@ import Fastify from 'fastify';
 import { Hono } from 'hono';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { createAuthority } from '../../../support/certificates.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 
 const stage = useServeFixture();
 const HOST = '127.0.0.1';

@@ -11,8 +11,8 @@ import Fastify from 'fastify';
 import { Hono } from 'hono';
 import { afterAll, describe, expect, test } from 'vitest';
 import type { App, ExpressLike } from '../../../../src/integrations/servers/index.js';
-import { createAuthority } from '../../../support/certificates.js';
 import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 
 const stage = useServeFixture();
 

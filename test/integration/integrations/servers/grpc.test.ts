@@ -16,7 +16,7 @@ import {
 import { service as healthService } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
 import { expect, onTestFinished, test } from 'vitest';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
 import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 
 const stage = useServeFixture();

@@ -12,8 +12,8 @@ import type { Client } from '../../../../src/client/index.js';
 import { type App, serve } from '../../../../src/integrations/servers/index.js';
 import type { RegistrationFields } from '../../../../src/model/instance.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   TEST_SERVE_OPTIONS,
   useServeFixture,

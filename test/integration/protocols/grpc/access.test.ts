@@ -5,9 +5,9 @@ import { status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { formatToken } from '../../../../src/codec/api-token.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
-import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');

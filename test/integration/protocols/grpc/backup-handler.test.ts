@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { openBackup, verifyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
-import { fetchBackup } from '../../../../src/cli/backup/save.js';
+import { fetchBackup } from '../../../../src/cli/commands/backup/save.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { backup } from '../../../../src/protocols/grpc/backup-handler.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/protocols/grpc/limits.js';

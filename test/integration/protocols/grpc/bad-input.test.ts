@@ -11,12 +11,15 @@ import { describe, expect, it } from 'vitest';
 import { REQUEST_BYTES_MAX } from '../../../../src/model/limits.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
-import { bytesField as field, numberField as number } from '../../../support/protobuf.js';
 import {
   expectErrorCodes,
   sendCompressed,
   useInvalidRequestSender,
 } from '../../../support/protocols/grpc/invalid-requests.js';
+import {
+  bytesField as field,
+  numberField as number,
+} from '../../../support/protocols/grpc/protobuf.js';
 
 const { Tree, Catalog } = services;
 const thrower = useInvalidRequestSender();

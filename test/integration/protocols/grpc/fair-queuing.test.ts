@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { WatchResponse } from '../../../../src/gen/index.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 
 const GREEDY_WATCHES = 2_000;
 

@@ -6,9 +6,9 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { frameMessage } from '../../../../src/protocols/grpc-common/server-call.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
+import { stallAtPing } from '../../../support/fault-injection/stall-at-ping.js';
+import { FaultProxy } from '../../../support/fault-injection/tcp-proxy.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
-import { FaultProxy } from '../../../support/proxy.js';
-import { stallAtPing } from '../../../support/stall-at-ping.js';
 
 let harness: Harness;
 let proxy: FaultProxy;

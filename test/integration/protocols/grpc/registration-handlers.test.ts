@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RegistrationStatus } from '../../../../src/gen/index.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 
 async function setUp(members: 1 | 3) {
   const cluster = await startTestCluster({ members });

@@ -19,7 +19,7 @@ import {
   ResponseScheduler,
   readBody,
 } from '../../../../src/protocols/http-common/request-limits.js';
-import { until } from '../../../support/drill.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 let http: HttpHarness;

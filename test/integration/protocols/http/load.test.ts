@@ -2,8 +2,8 @@
 import { connect as connectTcp } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { PAGE_NODES_MAX } from '../../../../src/model/limits.js';
-import { connect } from '../../../support/client.js';
-import { until } from '../../../support/drill.js';
+import { connect } from '../../../support/client/connect.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 let http: HttpHarness;

@@ -7,7 +7,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODES } from '../../../../src/model/errors.js';
-import { scaled } from '../../../support/drill.js';
+import { scaled } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 interface Schema {

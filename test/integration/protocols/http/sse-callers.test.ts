@@ -1,7 +1,7 @@
 /** Tests that clients that stream a service as server-sent events are listed as its callers. */
 import { expect, onTestFinished, test } from 'vitest';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
-import { connect } from '../../../support/client.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 test('each SSE client is listed as a caller until it disconnects', async () => {

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { formatAgentLabel } from '../../../../src/model/session.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
-import { connect } from '../../../support/client.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 async function setUp() {

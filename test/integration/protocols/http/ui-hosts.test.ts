@@ -5,7 +5,7 @@ import { InstanceState } from '../../../../src/gen/index.js';
 import { formatAgentLabel } from '../../../../src/model/session.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
-import { connect } from '../../../support/client.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 async function setUp() {

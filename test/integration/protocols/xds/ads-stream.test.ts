@@ -16,10 +16,10 @@ import {
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
 import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
 import { ConnectionLimiter } from '../../../../src/server/connection-limiter.js';
-import { FastForwardClock } from '../../../support/fast-forward-clock.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { eventually, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 function toState(ids: readonly string[], revision: number): ServiceState {
   return {

@@ -6,15 +6,15 @@ import { type ProtocolContext, scopeToNamespace } from '../../../../src/api/prot
 import type { Client } from '../../../../src/client/index.js';
 import { startXdsServer } from '../../../../src/protocols/xds/server.js';
 import { startTestCluster } from '../../../../src/testing/cluster.js';
-import { connect } from '../../../support/client.js';
+import { connect } from '../../../support/client/connect.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
 import {
   issueClientCertificate,
   issueMemberCertificate,
   mintAuthority,
-} from '../../../support/credentials.js';
-import { createProtocolContext } from '../../../support/protocols/fake-member.js';
-import { Harness } from '../../../support/protocols/grpc/harness.js';
-import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';
+} from '../../../support/security/credentials.js';
 import { TestCredentialSource } from '../../../support/transport/support.js';
 
 const register = (client: Client, id: string) =>

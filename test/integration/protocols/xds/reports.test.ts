@@ -2,18 +2,18 @@
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../../src/catalog/canary-analysis.js';
+import { startRollout } from '../../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../../src/cli/program.js';
-import { startRollout } from '../../../../src/cli/rollout/rollout-controller.js';
 import {
   LOAD_REPORT_BURST,
   LOAD_REPORT_CALLS_MAX,
   RESOURCE_NAMES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { connect } from '../../../support/client.js';
+import { baseline } from '../../../support/builders/rollouts.js';
+import { connect } from '../../../support/client/connect.js';
 import { AdsClient } from '../../../support/protocols/xds/ads-client.js';
 import { LrsClient } from '../../../support/protocols/xds/lrs-client.js';
-import { baseline } from '../../../support/rollouts.js';
 
 const POLL = { timeout: 20_000 };
 

@@ -7,7 +7,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { probePeers } from '../../../../src/server/diagnostics/self-check.js';
 import type { MemberView } from '../../../../src/server/member-api.js';
-import { freePorts } from '../../../support/ports.js';
+import { freePorts } from '../../../support/network/ports.js';
 
 test('a member probes the peer and client ports of the other members and reports why a port is unreachable', async () => {
   const server = createServer().listen(0, '127.0.0.1');

@@ -4,8 +4,8 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/access.js';
-import { mentioning } from '../../../support/errors.js';
-import { startTestCluster } from '../../../support/test-cluster.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 test('an access rule change lists the instances it would deregister, and needs --yes if there are many', async () => {
   const cluster = await startTestCluster({ members: 1 });

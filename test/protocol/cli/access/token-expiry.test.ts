@@ -5,14 +5,14 @@
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runAllChecks } from '../../../../src/cli/commands/doctor/report.js';
-import { runStatus } from '../../../../src/cli/commands/status.js';
+import { runStatus } from '../../../../src/cli/commands/status/command.js';
 import { describeWhy, fetchInstanceDetails } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
 import { formatToken } from '../../../../src/codec/api-token.js';
 import { TOKEN_EXPIRED } from '../../../../src/model/audit-records.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
-import { connect } from '../../../support/client.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { connect } from '../../../support/client/connect.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 const SECRET = 's'.repeat(43);

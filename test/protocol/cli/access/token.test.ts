@@ -13,10 +13,10 @@ import {
 import { CAUSES } from '../../../../src/cli/errors.js';
 import { takeFirst } from '../../../../src/cli/paginated-listing.js';
 import type { Client } from '../../../../src/client/index.js';
-import { connect } from '../../../support/client.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { connect } from '../../../support/client/connect.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
-import { redact } from '../../../support/redact.js';
 
 let harness: Harness;
 let client: Client;

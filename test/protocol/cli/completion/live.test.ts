@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Completion, lookUpLiveNames } from '../../../../src/cli/commands/completion.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 

@@ -4,8 +4,8 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { checkNamespaceExists } from '../../../../src/cli/hints/not-found.js';
-import { connect } from '../../../support/client.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { connect } from '../../../support/client/connect.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -1,8 +1,8 @@
 /** Tests which instances `rollcall tree export` writes. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { runExport } from '../../../../src/cli/import/export.js';
-import { mentioning } from '../../../support/errors.js';
-import { startTestCluster } from '../../../support/test-cluster.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 /** Collects what is written to the stream until the test ends. */
 function capture(stream: NodeJS.WriteStream): string[] {

@@ -9,7 +9,7 @@ import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run-import
 import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
 import { Secret } from '../../../../src/lib/secret.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 /** An empty secret: the client connects without a user or password. */
 const NO_CREDENTIALS = new Secret('');

@@ -12,8 +12,8 @@ import {
 import { CAUSES, describeFailure, Exit } from '../../../../src/cli/errors.js';
 import type { Client } from '../../../../src/client/index.js';
 import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
-import { errorWith, mentioning } from '../../../support/errors.js';
-import { startTestCluster } from '../../../support/test-cluster.js';
+import { errorWith, mentioning } from '../../../support/assertions/errors.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 const PATH = '/locks/nightly';
 const describeLockFailure = (error: unknown) =>

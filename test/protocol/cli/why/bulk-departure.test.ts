@@ -10,10 +10,10 @@ import {
 } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/model/limits.js';
-import { until } from '../../../support/drill.js';
-import { mentioning } from '../../../support/errors.js';
-import { redact } from '../../../support/redact.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
+import { until } from '../../../support/fault-injection/drill.js';
 
 const INSTANCE_COUNT = 4 * DEPARTURES_PER_SERVICE_MAX;
 

@@ -12,10 +12,10 @@ import { UI_SESSION_HEADER } from '../../../../src/model/ui-headers.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
-import { connect } from '../../../support/client.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { EventStream, KEEP_ALIVE_MS } from '../../../support/protocols/http/harness.js';
-import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
 const ANN_TOKEN = formatToken('ann', SECRET);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { UI_REFRESH_INTERVAL_MS } from '../../../../src/protocols/http/limits.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 useFixedRefreshInterval();
 

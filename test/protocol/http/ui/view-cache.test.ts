@@ -10,7 +10,7 @@ import { createApi } from '../../../../src/protocols/http/rest-api.js';
 import { ViewCache, type ViewRequest } from '../../../../src/protocols/http/ui/view-cache.js';
 import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 let member: HttpHarness;
 beforeAll(async () => {

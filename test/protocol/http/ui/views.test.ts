@@ -6,11 +6,11 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toRolloutFields } from '../../../../src/catalog/rollout.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { INITIAL_ROLLOUT } from '../../../support/builders/rollouts.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
-import { redact } from '../../../support/redact.js';
-import { INITIAL_ROLLOUT } from '../../../support/rollouts.js';
 
 useFixedRefreshInterval();
 

@@ -5,6 +5,7 @@
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { installResolver, type ServiceEndpoint } from '../../../../src/integrations/grpc/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import {
   createCaller,
   GRPC_JS_VERSIONS,
@@ -12,8 +13,7 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 const POLICY = 'looks_at_endpoints';
 

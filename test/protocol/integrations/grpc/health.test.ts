@@ -5,7 +5,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
-import { until } from '../../../support/drill.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import {
   type Caller,
   createCaller,
@@ -13,8 +14,7 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;

@@ -14,8 +14,8 @@ import {
   createDispatcher,
   createFetch,
 } from '../../../../src/integrations/http/index.js';
-import { createAuthority } from '../../../support/certificates.js';
 import { HttpFixture } from '../../../support/integrations/http/support.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 
 const authority = createAuthority('test authority');
 const { certificate: cert, key } = authority.issue('localhost');

@@ -9,9 +9,9 @@ import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/
 import { encodeInstance, instancePath, markAsSuspect } from '../../../../src/codec/instance.js';
 import { instrument } from '../../../../src/integrations/metrics/index.js';
 import { METRIC_DEFINITIONS } from '../../../../src/integrations/metrics/instrument.js';
-import { errorWith } from '../../../support/errors.js';
-import { spec } from '../../../support/instance.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { errorWith } from '../../../support/assertions/errors.js';
+import { spec } from '../../../support/builders/instance.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

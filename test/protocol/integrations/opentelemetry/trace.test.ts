@@ -19,7 +19,7 @@ import {
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery } from '../../../../src/client/index.js';
 import { trace } from '../../../../src/integrations/opentelemetry/index.js';
-import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

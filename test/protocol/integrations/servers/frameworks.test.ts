@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import Fastify from 'fastify';
 import { expect, test } from 'vitest';
 import { serve } from '../../../../src/integrations/servers/index.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
 import {
   TEST_SERVE_OPTIONS,
   useServeFixture,

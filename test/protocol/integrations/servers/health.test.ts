@@ -7,9 +7,9 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CheckMonitor } from '../../../../src/health/local/check-monitor.js';
 import { listPeriodicChecks } from '../../../../src/integrations/servers/served-app.js';
 import type { CheckFunction } from '../../../../src/model/periodic-check.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 import { firstChoice } from '../../../support/client/test-time.js';
-import { until } from '../../../support/drill.js';
-import { mentioning } from '../../../support/errors.js';
+import { until } from '../../../support/fault-injection/drill.js';
 import { useServeFixture } from '../../../support/integrations/servers/setup.js';
 
 const INTERVAL_MS = 100;

@@ -3,7 +3,7 @@
  * address, and an invalid value is rejected before anything is registered.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../support/test-cluster.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 async function setUp() {
   const cluster = await startTestCluster({ members: 1 });

@@ -8,9 +8,9 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } fro
 import type { IssuerRule } from '../../../../src/model/access.js';
 import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/model/limits.js';
 import { JwtAuthenticator } from '../../../../src/security/auth/jwt-authenticator.js';
-import { mentioning } from '../../../support/errors.js';
-import { AUDIENCE, type Claims, TestIssuer } from '../../../support/issuer.js';
-import { redact } from '../../../support/redact.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
+import { AUDIENCE, type Claims, TestIssuer } from '../../../support/security/issuer.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;

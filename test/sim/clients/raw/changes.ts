@@ -14,7 +14,7 @@ import type {
 } from '../../../../src/model/command.js';
 import type { Outcome } from '../../../../src/model/command-outcome.js';
 import { asSessionId, type Revision } from '../../../../src/model/id-types.js';
-import { spec } from '../../../support/instance.js';
+import { spec } from '../../../support/builders/instance.js';
 import type { SeededRandom } from '../../world.js';
 
 /** An instance ID that the client has registered, and the revision of that registration. */

@@ -1,6 +1,6 @@
 /** Wraps an SDK watch and records its events as the application receives them. */
 import type { Tree, Watch, WatchEvent, WatchScopeName } from '../../../../src/client/index.js';
-import { toEventBatch } from '../../../support/rig-recorded.js';
+import { toEventBatch } from '../../../support/fault-injection/recorded-client.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { Machine } from './machine.js';
 

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/catalog/rollout.js';
 import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-baseline.js';
 import { getStageKey } from '../../../../src/catalog/traffic-split.js';
-import { driveRollout } from '../../../../src/cli/rollout/rollout-controller.js';
+import { driveRollout } from '../../../../src/cli/commands/rollout/rollout-controller.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';

@@ -10,7 +10,7 @@ import {
   type SetData,
   type TreeOperation,
 } from '../../../../src/model/command.js';
-import { RecordedTree } from '../../../support/rig-recorded.js';
+import { RecordedTree } from '../../../support/fault-injection/recorded-client.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';

@@ -8,7 +8,7 @@ import type { Outcome, TransactResult } from '../../../../src/model/command-outc
 import type { RejectionCode } from '../../../../src/model/errors.js';
 import type { NodeKind, NodeStat } from '../../../../src/model/node.js';
 import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
-import { arrayToNameList } from '../../../support/names.js';
+import { arrayToNameList } from '../../../support/builders/names.js';
 import {
   getOpcode,
   OPCODES,

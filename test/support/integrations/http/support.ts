@@ -12,8 +12,8 @@ import type {
   RegisterOptions,
   Registration,
 } from '../../../../src/client/index.js';
-import { until } from '../../drill.js';
-import { startTestCluster, type TestCluster } from '../../test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
+import { until } from '../../fault-injection/drill.js';
 
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 

@@ -10,7 +10,7 @@ import type {
   ServeOptions,
 } from '../../../../src/integrations/servers/index.js';
 import { serve } from '../../../../src/integrations/servers/index.js';
-import { startTestCluster, type TestCluster } from '../../test-cluster.js';
+import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
 
 /**
  * Default `serve` options for tests. Signal handling is off, because the test runner has its own.

@@ -4,7 +4,7 @@ import type { ProtocolSettings } from '../../../../src/api/protocol-adapter.js';
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
-import { connect } from '../../client.js';
+import { connect } from '../../client/connect.js';
 import { Harness } from '../grpc/harness.js';
 
 export interface ConsulResponse {

@@ -6,8 +6,8 @@ import {
   encodeConsulServiceData,
   fromConsulWeight,
   toInstanceTags,
-} from '../../../../src/protocols/consul/metadata.js';
-import { instance } from '../../instance.js';
+} from '../../../../src/protocols/consul-common/metadata.js';
+import { instance } from '../../builders/instance.js';
 
 /** The instance is registered from the machine 10.9.9.9. */
 export function consulInstance(

@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
-import { until } from '../../drill.js';
+import { until } from '../../fault-injection/drill.js';
 
 export const buildQuery = (name: string, type: RecordType): Packet => ({
   type: 'query',

@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import type { ProtocolServerFactory } from '../../../../src/api/protocol-adapter.js';
 import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
-import { startProbes } from '../../../../src/health/member/start-probes.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
-import { FastForwardClock } from '../../fast-forward-clock.js';
-import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
+import { startProbes } from '../../../../src/server/probes/start-probes.js';
+import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
+import { FastForwardClock } from '../../time/fast-forward-clock.js';
 
 const STEP_MS = 50;
 

@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import type { StreamOperation } from '../../../../src/gen/index.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
-import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
 import { Harness } from './harness.js';
 
 export type Case = readonly [what: string, answer: Promise<string>, want: string];

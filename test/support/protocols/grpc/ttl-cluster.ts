@@ -6,7 +6,7 @@ import { afterAll, beforeAll } from 'vitest';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import { until } from '../../drill.js';
+import { until } from '../../fault-injection/drill.js';
 import { callOn } from './harness.js';
 
 const { Catalog } = services;

@@ -1,7 +1,7 @@
 /** Test helpers that expire a member's web UI view cache in virtual time. */
 import { afterAll, beforeAll, vi } from 'vitest';
 import { UI_REFRESH_INTERVAL_MS } from '../../../../src/protocols/http/limits.js';
-import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
 import type { Harness } from '../grpc/harness.js';
 
 /**

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 import { JuteReader } from '../../../../src/protocols/zookeeper/jute/reader.js';
 import { JuteWriter } from '../../../../src/protocols/zookeeper/jute/writer.js';
-import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
+import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
 
 const OPEN_ACL = { permissions: 31, scheme: 'world', id: 'anyone' };
 

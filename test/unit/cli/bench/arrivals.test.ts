@@ -8,7 +8,7 @@ import {
   advanceUntilSettled,
   useVirtualTimers,
   virtualTime,
-} from '../../../support/virtual-timers.js';
+} from '../../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 

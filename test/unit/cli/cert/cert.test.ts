@@ -9,8 +9,8 @@ import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';
 import { expect, it } from 'vitest';
 import { readCredentials } from '../../../../src/security/tls/credentials.js';
+import { redact } from '../../../support/assertions/redact.js';
 import { setUpCertCommand } from '../../../support/cli/cert.js';
-import { redact } from '../../../support/redact.js';
 
 const { folder, dir, pathOf, textOf, cert } = setUpCertCommand();
 

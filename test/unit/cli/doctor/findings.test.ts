@@ -10,7 +10,7 @@ import {
   runAllChecks,
 } from '../../../../src/cli/commands/doctor/report.js';
 import type { MemberDiagnostics } from '../../../../src/client/index.js';
-import { makeServiceSummary } from '../../../support/summary.js';
+import { makeServiceSummary } from '../../../support/builders/summary.js';
 
 const GIB = 1024 ** 3;
 const NOW = Date.parse('2026-12-22T12:00:00Z');

@@ -6,7 +6,7 @@ import { splitAddress } from '../../../../src/cli/member/config/initial-members.
 import { readJoinSecret } from '../../../../src/cli/member/config/peer-auth.js';
 import { parseSettings, toFlagName } from '../../../../src/cli/member/config/settings.js';
 import { formatReadyLine } from '../../../../src/cli/member/run-member.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 
 const INITIAL_MEMBERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
 type Values = Readonly<Record<string, unknown>>;

@@ -13,8 +13,8 @@ import {
   readSettingsFile,
 } from '../../../../src/cli/member/config/yaml-file.js';
 import { validateDataDir } from '../../../../src/cli/member/start-failure.js';
-import { mentioning } from '../../../support/errors.js';
-import { redact } from '../../../support/redact.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { redact } from '../../../support/assertions/redact.js';
 
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-config-'));
 afterAll(() => rmSync(dir, { recursive: true }));

@@ -7,7 +7,7 @@ import type { Exit } from '../../../../src/cli/errors.js';
 import { toStartFailure } from '../../../../src/cli/member/start-failure.js';
 import { RollcallError } from '../../../../src/model/errors.js';
 import { LISTENERS } from '../../../../src/protocols/listener-definitions.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 
 const protocols = Object.fromEntries(
   LISTENERS.map((definition, i) => [

@@ -9,8 +9,8 @@ import {
 } from '../../../../src/cli/commands/mirror/reconcile-plan.js';
 import { instancePath } from '../../../../src/codec/instance.js';
 import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
-import { mentioning } from '../../../support/errors.js';
-import { instance, spec } from '../../../support/instance.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { instance, spec } from '../../../support/builders/instance.js';
 
 const copyInstances = (tag: string, ...instances: readonly InstanceSpec[]) =>
   new InstanceCopier(tag).copy({ instances, unusable: [] });

@@ -8,7 +8,7 @@ import { parse } from 'yaml';
 import { parseTemplate, toTemplateServers } from '../../../../src/cli/commands/render/template.js';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance, instanceNode } from '../../../support/instance.js';
+import { instance, instanceNode } from '../../../support/builders/instance.js';
 
 const RESOLUTIONS = new Map([
   ['web.example.com', { ip: '10.0.0.1' }],

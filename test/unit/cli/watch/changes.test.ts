@@ -12,6 +12,7 @@ import type * as wire from '../../../../src/gen/index.js';
 import { RollcallError } from '../../../../src/model/errors.js';
 import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import { errorWith } from '../../../support/assertions/errors.js';
 import { startWatchService } from '../../../support/cli/watch-setup.js';
 import {
   events,
@@ -22,8 +23,7 @@ import {
   suspectNodes,
 } from '../../../support/client/service-cache-setup.js';
 import { settle } from '../../../support/client/test-time.js';
-import { errorWith } from '../../../support/errors.js';
-import { useVirtualTimers } from '../../../support/virtual-timers.js';
+import { useVirtualTimers } from '../../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 

@@ -1,10 +1,10 @@
 import { beforeEach, expect, it, vi } from 'vitest';
-import { coalesceLatest, type LatestValue } from '../../../../src/cli/watch/hooks.js';
+import { coalesceLatest, type LatestValue } from '../../../../src/cli/commands/watch/hooks.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,
   virtualTime,
-} from '../../../support/virtual-timers.js';
+} from '../../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 

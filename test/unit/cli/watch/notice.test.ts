@@ -8,9 +8,9 @@ import {
   getEndpointUrls,
   toEnvVariables,
   toNotification,
-} from '../../../../src/cli/watch/hooks.js';
+} from '../../../../src/cli/commands/watch/hooks.js';
 import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });
 const GREEN = instance({ id: 'green', url: 'http://10.0.0.2:80', state: 'DRAINING' });

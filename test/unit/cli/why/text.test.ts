@@ -12,7 +12,7 @@ import {
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
 import { getDepartureHint } from '../../../../src/format/deregistration-reasons.js';
 import { asRevision } from '../../../../src/model/id-types.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { departure, NOW, override } from './departures.js';
 
 function makeWhyInput(fields: Partial<InstanceDetails> = {}): InstanceDetails {

@@ -7,7 +7,7 @@ import {
   chooseAddress,
   type NetworkTopology,
 } from '../../../../src/client/registration/address/address-detector.js';
-import { mentioning } from '../../../support/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 
 const EMPTY_NETWORK: NetworkTopology = { routes: [], remoteMembers: [], localAddresses: [] };
 const REMOTE_ROUTE = { member: '10.0.0.2:8655', from: '10.0.0.1' };

@@ -13,7 +13,7 @@ import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import { selectSubset } from '../../../../src/client/balancers/subset.js';
 import { hash32 } from '../../../../src/lib/murmur3.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 const CALLER = 7;
 const BASE_CONFIG = {

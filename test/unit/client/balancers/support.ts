@@ -8,7 +8,7 @@ import type {
   WeightedEndpoint,
 } from '../../../../src/client/balancers/policy-interfaces.js';
 import type { Random } from '../../../../src/lib/environment.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 /** Returns a seeded pseudo-random generator, so that test failures are reproducible. */
 export function seededRandom(seed = 1): Random {

@@ -15,7 +15,7 @@ import {
 import type { Random } from '../../../../src/lib/environment.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 export const BREAKER_OPTIONS: BreakerConfig = {
   consecutiveFailures: 0,

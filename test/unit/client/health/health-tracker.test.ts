@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { getMaxEjected } from '../../../../src/client/health/outlier-detection.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import {
   BREAKER_OPTIONS,
   createHealthTracker,

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/client/health/health-tracker.js';
 import { diffInstanceLists } from '../../../../src/client/health/instance-diff.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { makeInstances } from './fixtures.js';
 
 const listArbitrary = fc

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { HealthTracker } from '../../../../src/client/health/health-tracker.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { createHealthTracker, makeInstances, makeReplacement } from './fixtures.js';
 
 const SLOW_START_MS = 10_000;

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/client/balancers/candidate-selection.js';
 import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import type { Instance } from '../../../../src/model/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 const BASE_CONFIG: SelectionConfig = {
   failover: undefined,

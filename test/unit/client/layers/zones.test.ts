@@ -10,7 +10,7 @@ import {
 } from '../../../../src/client/balancers/candidate-selection.js';
 import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 interface InstanceSetup {
   readonly zone: string;

@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { expect, test } from 'vitest';
 import { writeFileAtomic } from '../../../../src/lib/fs/atomic-write.js';
-import { FILE_MODE, setUpWrites } from '../../../support/atomic-write-setup.js';
+import { FILE_MODE, setUpWrites } from '../../../support/storage/atomic-write-setup.js';
 
 test('an atomic write creates or replaces a file with the requested mode', async () => {
   const { dir, pathTo, write } = setUpWrites();

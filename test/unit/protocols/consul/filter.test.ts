@@ -7,7 +7,7 @@ import {
   CONSUL_FILTER_DEPTH_MAX,
   CONSUL_FILTER_LENGTH_MAX,
 } from '../../../../src/protocols/consul/limits.js';
-import { errorWith } from '../../../support/errors.js';
+import { errorWith } from '../../../support/assertions/errors.js';
 
 const ENTRIES = [
   {

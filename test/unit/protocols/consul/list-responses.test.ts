@@ -20,7 +20,7 @@ import {
   parseSelection,
 } from '../../../../src/protocols/consul/query-options.js';
 import { HTTP_CACHED_BODIES_MAX } from '../../../../src/protocols/http-common/limits.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { consulInstance } from '../../../support/protocols/consul/instance.js';
 
 interface HealthEntry {

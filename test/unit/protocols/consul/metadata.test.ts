@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { NO_INDEX } from '../../../../src/model/id-types.js';
 import { toClientExtension } from '../../../../src/model/instance-extension.js';
-import { getConsulServiceData } from '../../../../src/protocols/consul/metadata.js';
+import { getConsulServiceData } from '../../../../src/protocols/consul-common/metadata.js';
 
 function readWithPort(port: string) {
   const json = `{"id":"a","tags":[],"meta":[],"taggedAddresses":{"lan":{"Address":"","Port":${port}}}}`;

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { asRevision } from '../../../../src/model/id-types.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instance-selection.js';
 import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/name-parser.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 import { consulInstance } from '../../../support/protocols/consul/instance.js';
 
 function createServiceIndex(...services: string[]): ServiceIndex {

@@ -5,7 +5,7 @@ import {
   encodeApplications,
   type Format,
 } from '../../../../src/protocols/eureka/response-encoders.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 /**
  * Instance states by service. They are listed so that only an alphabetical sort gives the expected

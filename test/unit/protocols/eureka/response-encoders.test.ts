@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { encodeApplications } from '../../../../src/protocols/eureka/response-encoders.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
 

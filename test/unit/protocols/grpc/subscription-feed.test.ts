@@ -13,8 +13,8 @@ import type { EventBatch, EventType, TreeEvent } from '../../../../src/model/eve
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
-import { FeedReader } from '../../../support/feed-reader.js';
-import { spec } from '../../../support/instance.js';
+import { spec } from '../../../support/builders/instance.js';
+import { FeedReader } from '../../../support/protocols/grpc/feed-reader.js';
 
 const PATH = '/services/s';
 const { JOIN, CHANGE, LEAVE } = ChangeType;

@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
 import { getResource, getResponse } from '../../../../src/protocols/xds/encodings.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 test('streams share one response for each zone with instances, and one for all other zones', () => {
   const type = 'ClusterLoadAssignment';

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { Failover } from '../../../../src/protocols/xds/failover.js';
 import { ISOLATED_CONNECTION_MS, REFUSAL_MS } from '../../../../src/protocols/xds/limits.js';
-import { FastForwardClock } from '../../../support/fast-forward-clock.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 test('an isolated member refuses one connection for each that it closed, until it recovers', async () => {
   const time = new FastForwardClock();

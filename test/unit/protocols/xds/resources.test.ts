@@ -10,7 +10,7 @@ import {
   parseResourceName,
 } from '../../../../src/protocols/xds/resources.js';
 import { xdsCodec } from '../../../../src/protocols/xds/schema.js';
-import { instance } from '../../../support/instance.js';
+import { instance } from '../../../support/builders/instance.js';
 
 type Fields = Record<string, string>;
 

@@ -20,7 +20,7 @@ import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import { CuratorEnabledFlag } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
 import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
 import type { Delivery, MemberApi, Request, Sink } from '../../../../src/server/member-api.js';
-import { instanceNode } from '../../../support/instance.js';
+import { instanceNode } from '../../../support/builders/instance.js';
 
 const WEB = servicePath('web');
 const READER = asSessionId(7);

@@ -27,7 +27,7 @@ export const TICKS = { heartbeatTicks: 2, electionTicksMin: 10, electionTicksMax
 
 const ALWAYS_ZERO_RANDOM: Random = { below: () => 0 };
 
-export class Cluster {
+export class RaftCluster {
   readonly members = new Map<string, TestMember>();
   readonly trace: string[] = [];
   pending: RaftMessage[] = [];

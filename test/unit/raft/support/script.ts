@@ -12,7 +12,7 @@ import {
 } from '../../../../src/raft/debug-format.js';
 import type { RaftHealth, RaftLimits } from '../../../../src/raft/raft.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../../support/raft/entries.js';
-import { Cluster } from './cluster.js';
+import { RaftCluster } from './cluster.js';
 import { forge } from './forge.js';
 
 const SEPARATOR = '----';
@@ -41,7 +41,7 @@ function runBlock(script: Script, block: string): string {
 type Command = (args: string[]) => string | undefined;
 
 class Script {
-  #cluster = new Cluster([]);
+  #cluster = new RaftCluster([]);
   readonly #heldMessages = new Map<string, RaftMessage[]>();
 
   execute(line: string): string[] {
@@ -108,7 +108,7 @@ class Script {
     action();
   }
 
-  #act(name: string, input: Parameters<Cluster['act']>[1]): undefined {
+  #act(name: string, input: Parameters<RaftCluster['act']>[1]): undefined {
     this.#cluster.act(name, input);
   }
 
@@ -116,7 +116,7 @@ class Script {
   #start(args: string[]): undefined {
     const names = args.filter((arg) => !arg.includes('='));
     const limits = args.filter((arg) => arg.includes('=')).map((arg) => arg.split('='));
-    this.#cluster = new Cluster(names, {
+    this.#cluster = new RaftCluster(names, {
       limits: Object.fromEntries(limits.map(([key, value]) => [key, Number(value)])) as RaftLimits,
     });
   }
@@ -171,7 +171,7 @@ class Script {
 
   #describeMembers(
     names: string[],
-    describe: (member: ReturnType<Cluster['get']>) => string,
+    describe: (member: ReturnType<RaftCluster['get']>) => string,
   ): string {
     const memberNames = names.length > 0 ? names : [...this.#cluster.members.keys()];
     return memberNames.map((name) => describe(this.#cluster.get(name))).join('\n');

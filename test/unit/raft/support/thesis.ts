@@ -1,20 +1,20 @@
 /** Helpers for the tests that check the claims of the Raft thesis. */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { toEntryBatch, toPlainEntries } from '../../../support/raft/entries.js';
-import { Cluster, TICKS } from './cluster.js';
+import { RaftCluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';
 
 export const ELECTION_TICKS = TICKS.electionTicksMin;
 
-export function send(cluster: Cluster, text: string): void {
+export function send(cluster: RaftCluster, text: string): void {
   cluster.step(forge(text.split(' ')));
 }
 
-export function propose(cluster: Cluster, name: string, ...texts: string[]): void {
+export function propose(cluster: RaftCluster, name: string, ...texts: string[]): void {
   cluster.act(name, ({ raft }) => raft.propose(toEntryBatch(texts), 0));
 }
 
-export function getLogEntries(cluster: Cluster, name: string): string[] {
+export function getLogEntries(cluster: RaftCluster, name: string): string[] {
   return toPlainEntries(cluster.get(name).memory).map((entry) => `${entry.text}@${entry.term}`);
 }
 
@@ -23,12 +23,12 @@ export function sentBy(name: string, type?: RaftMessage['type']) {
     message.from === name && (type === undefined || message.type === type);
 }
 
-export function takeMessagesFrom(cluster: Cluster, name: string): RaftMessage[] {
+export function takeMessagesFrom(cluster: RaftCluster, name: string): RaftMessage[] {
   return cluster.take(sentBy(name));
 }
 
-export function createClusterWithLeader(names: string[], leader = names[0]!): Cluster {
-  const cluster = new Cluster(names);
+export function createClusterWithLeader(names: string[], leader = names[0]!): RaftCluster {
+  const cluster = new RaftCluster(names);
   cluster.elect(leader);
   return cluster;
 }

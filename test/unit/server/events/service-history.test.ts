@@ -14,7 +14,7 @@ import {
 } from '../../../../src/protocols/http/ui/service-graphs.js';
 import { ServiceHistories } from '../../../../src/server/events/service-history.js';
 import { SERVICE_HISTORY_ROWS_MAX } from '../../../../src/server/limits.js';
-import { INITIAL_ROLLOUT } from '../../../support/rollouts.js';
+import { INITIAL_ROLLOUT } from '../../../support/builders/rollouts.js';
 import { Driver, register, remove } from '../../../support/state/driver.js';
 
 const MINUTE = 60_000;

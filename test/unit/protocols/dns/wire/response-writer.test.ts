@@ -26,7 +26,7 @@ import {
   writeErrorResponse,
   writeResponse,
 } from '../../../../../src/protocols/dns/wire/response-writer.js';
-import { propertyRuns } from '../../../../support/property-runs.js';
+import { propertyRuns } from '../../../../support/runner/property-runs.js';
 
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
 const NAME = fc.array(LABEL, { minLength: 1, maxLength: 8 }).map((labels) => labels.join('.'));

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameDecoder } from '../../../../../src/protocols/zookeeper/jute/framing.js';
-import { frame, int } from '../../../../support/jute.js';
+import { frame, int } from '../../../../support/protocols/zookeeper/jute.js';
 
 const BYTES_MAX = 1_000;
 

@@ -17,17 +17,17 @@ import {
   decodeRequest,
 } from '../../../../../src/protocols/zookeeper/jute/request-decoder.js';
 import {
+  type CapturedFrame,
+  CLIENTS,
+  readCapture,
+} from '../../../../support/protocols/zookeeper/jute/captures.js';
+import {
   encodeConnectRequest,
   encodeRequest,
   type Field,
   readReply,
   type ZooKeeperStat,
-} from '../../../../support/jute.js';
-import {
-  type CapturedFrame,
-  CLIENTS,
-  readCapture,
-} from '../../../../support/protocols/zookeeper/jute/captures.js';
+} from '../../../../support/protocols/zookeeper/jute.js';
 
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 /** Opcode of reconfig. The adapter always rejects it and never decodes its fields. */

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/reply-writer.js';
-import { readReply } from '../../../../support/jute.js';
+import { readReply } from '../../../../support/protocols/zookeeper/jute.js';
 
 const GET_CHILDREN = 8;
 const SYNC = 9;

@@ -18,7 +18,7 @@ import {
   long,
   text,
   vector,
-} from '../../../../support/jute.js';
+} from '../../../../support/protocols/zookeeper/jute.js';
 import { anyConnect, anyRequestFrame } from './arbitraries.js';
 
 const XID = 7;

@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
 import { SampleHistoryBuilder } from '../../../../sim/checkers/fixtures/sample.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
-import { propertyRuns } from '../../../../support/property-runs.js';
+import { propertyRuns } from '../../../../support/runner/property-runs.js';
 import { create, set } from '../../../../support/state/driver.js';
 import { anyScript } from '../../../state/script-generators.js';
 

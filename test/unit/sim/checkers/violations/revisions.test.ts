@@ -7,7 +7,7 @@ import { asRevision } from '../../../../../src/model/id-types.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { History, OperationRecord, RecordedResult } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
-import { eventWith } from '../../../../support/event-with.js';
+import { eventWith } from '../../../../support/builders/event-with.js';
 import { bytes, create, remove, set } from '../../../../support/state/driver.js';
 
 const get = (path: string) => ({ type: 'get', path }) as const;

@@ -8,7 +8,7 @@ import { asRevision, asTerm } from '../../../../../src/model/id-types.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
-import { eventWith } from '../../../../support/event-with.js';
+import { eventWith } from '../../../../support/builders/event-with.js';
 import { bytes, create, rev, set, sid } from '../../../../support/state/driver.js';
 
 const TIMEOUT_MS = 2_000;

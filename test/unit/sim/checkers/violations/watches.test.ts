@@ -7,7 +7,7 @@ import { asRevision } from '../../../../../src/model/id-types.js';
 import { SampleHistoryBuilder } from '../../../../sim/checkers/fixtures/sample.js';
 import type { History, WatchItem, WatchRecord } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
-import { eventWith } from '../../../../support/event-with.js';
+import { eventWith } from '../../../../support/builders/event-with.js';
 import { bytes, create, remove, set } from '../../../../support/state/driver.js';
 
 type Events = WatchItem & { readonly type: 'events' };

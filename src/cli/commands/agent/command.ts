@@ -1,0 +1,143 @@
+/** `rollcall agent`: runs the agent of this host. Its code is loaded only when it starts. */
+import { homedir, hostname } from 'node:os';
+import { join, resolve } from 'node:path';
+import { InvalidArgumentError, Option } from 'commander';
+import { findEndpoints } from '../../../client/find-endpoints.js';
+import { describeDuration } from '../../../format/units.js';
+import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
+import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
+import { UsageError } from '../../errors.js';
+import { parseHost, parseName, parsePort } from '../../option-parsers.js';
+import { note, printLine } from '../../output.js';
+
+const SESSION_TIMEOUT_MS_DEFAULT = 30_000;
+const DATA_DIR_HELP =
+  "the agent's data directory; it must survive restarts (default: ~/.local/state/rollcall/agent)";
+
+const PORTS = [
+  ['proxy', 8658, 'the HTTP proxy'],
+  ['consul', 8500, 'the Consul HTTP API'],
+  ['dns', 8600, 'DNS queries'],
+  ['xds', 18000, 'gRPC clients that use xDS'],
+  ['http', 8657, 'the REST API, metrics and /readyz'],
+] as const;
+
+const AGENT_HELP = `
+All ports are on 127.0.0.1. The agent starts and serves its cached catalog while the cluster is down.
+
+SIGHUP reloads the service files. SIGTERM stops the agent and closes proxied connections, but its instances stay
+registered for --session-timeout, so that a restart removes none. Run \`rollcall agent leave\` before the host shuts down.`;
+
+type PortFlag = number | 'auto' | 'off';
+type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> & {
+  readonly services?: string;
+  readonly name?: string;
+  readonly address?: string;
+  readonly zone?: string;
+  readonly sessionTimeout: number;
+  readonly allowLocalRegistration?: true;
+  readonly stickyHeader: string;
+  readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
+};
+
+export function addAgent(program: Command): void {
+  const command: Command = program
+    .child('agent', 'register, check, discover and call services for the programs on this host')
+    .option('--services <dir>', 'directory of service files: *.yaml, and *.json as for Consul')
+    .option('--data-dir <dir>', DATA_DIR_HELP)
+    .option('--name <name>', 'unique name of this host (default: its host name)', parseName)
+    .option('--address <host>', 'address of this host for callers (default: detected)', parseHost)
+    .option('--zone <zone>', 'zone of this host, for its instances and its proxy')
+    .duration(
+      '--session-timeout <duration>',
+      'how long instances stay registered without the agent',
+      SESSION_TIMEOUT_MS_DEFAULT,
+    )
+    .option(
+      '--allow-local-registration',
+      "let local clients without a token register with the agent's token",
+    )
+    .option(
+      '--sticky-header <name>',
+      'request header that keeps a user on one side of a traffic split',
+      parseHeaderName,
+      'rollcall-key',
+    );
+  for (const [name, port, purpose] of PORTS)
+    command.option(
+      `--${name}-port <port>`,
+      `port for ${purpose}; or auto, off`,
+      parsePortFlag,
+      port,
+    );
+  const levels = ['debug', 'info', 'warn', 'error'];
+  command
+    .addOption(new Option('--log-level <level>', 'log level').choices(levels).default('info'))
+    .action((flags: AgentFlags) => start(command, flags))
+    .examples([
+      ['--services /etc/rollcall-agent/services', 'register the services of this host'],
+      ['--consul-port off --dns-port off', 'run without the Consul API and DNS'],
+    ])
+    .addHelpText('after', AGENT_HELP);
+  addControl(command, 'reload', 'apply the service files, or change nothing if one is invalid');
+  addControl(command, 'leave', 'drain and deregister all instances of the running agent');
+}
+
+function addControl(parent: Command, action: 'reload' | 'leave', description: string): void {
+  const command: Command = parent
+    .child(action, description)
+    .option('--data-dir <dir>', DATA_DIR_HELP)
+    .action(async () => {
+      const { sendControl } = await import('./control-socket.js');
+      await sendControl(getDataDir(command), action);
+      printLine(action === 'reload' ? 'reloaded' : 'left');
+    })
+    .examples([['--data-dir /var/lib/rollcall-agent', 'for the agent of the systemd unit']]);
+}
+
+async function start(command: Command, flags: AgentFlags): Promise<void> {
+  const { sessionTimeout, zone } = flags;
+  if (sessionTimeout < SESSION_TIMEOUT_MS_MIN || sessionTimeout > SESSION_TIMEOUT_MS_MAX)
+    throw new UsageError(
+      `--session-timeout ${describeDuration(sessionTimeout)} is out of range`,
+      `use ${describeDuration(SESSION_TIMEOUT_MS_MIN)} to ${describeDuration(SESSION_TIMEOUT_MS_MAX)}`,
+    );
+  const settings = {
+    host: flags.name ?? hostname(),
+    address: flags.address,
+    servicesDir: flags.services && resolve(flags.services),
+    dataDir: getDataDir(command),
+    sessionTimeoutMs: sessionTimeout,
+    allowsLocalRegistration: flags.allowLocalRegistration === true,
+    stickyHeader: flags.stickyHeader,
+  };
+  const ports = PORTS.flatMap(([name]) => {
+    const port = flags[`${name}Port`];
+    return port === 'off' ? [] : [[name, port === 'auto' ? 0 : port] as const];
+  });
+  const { runAgent } = await import('./run-agent.js');
+  await runAgent(
+    {
+      settings,
+      endpoints: getExplicitEndpoints(command) ?? findEndpoints(note),
+      clientOptions: zone === undefined ? {} : { locality: { zone } },
+      ports: Object.fromEntries(ports),
+    },
+    flags.logLevel,
+  );
+}
+
+function getDataDir(command: Command): string {
+  const { dataDir } = command.optsWithGlobals<{ readonly dataDir?: string }>();
+  const stateHome = process.env.XDG_STATE_HOME || join(homedir(), '.local', 'state');
+  return resolve(dataDir ?? join(stateHome, 'rollcall', 'agent'));
+}
+
+function parsePortFlag(text: string): PortFlag {
+  return text === 'off' ? text : parsePort(text, process.env);
+}
+
+function parseHeaderName(text: string): string {
+  if (/^[\w-]+$/.test(text)) return text.toLowerCase();
+  throw new InvalidArgumentError('Expected a header name, such as x-user-id.');
+}

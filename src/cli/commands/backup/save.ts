@@ -1,0 +1,204 @@
+/** Saves a backup to a file or to standard output, and displays progress. */
+import { stat } from 'node:fs/promises';
+import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../../backup/backup-file.js';
+import { createSecurityProvider } from '../../../client/core/channel-security.js';
+import { toStreamError } from '../../../client/core/grpc-channel.js';
+import { createSafeLogger } from '../../../client/core/log.js';
+import { withOutcome } from '../../../client/core/operation.js';
+import { addTokenHeader, createTokenSource, TokenGuard } from '../../../client/core/token.js';
+import { findTls } from '../../../client/find-endpoints.js';
+import { type BackupHeader, decodeBackupHeader } from '../../../codec/checkpoint.js';
+import { describeSize } from '../../../format/units.js';
+import { isRollcallError, RollcallError } from '../../../model/errors.js';
+import { BACKUP_BLOCK_BYTES_MAX } from '../../../model/limits.js';
+import { closeClient, openClient } from '../../../rpc/dedicated-channel.js';
+import { services } from '../../../rpc/service-definitions.js';
+import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
+import { onSignals, terminationSignals } from '../../exec/signals.js';
+import { diagnoseEndpoints } from '../../hints/connection-failure.js';
+import { note, printable, printLine, writeBytes } from '../../output.js';
+
+const PROGRESS_INTERVAL_MS = 200;
+/**
+ * Paths that mean standard output. A backup to one of them is streamed rather than written by
+ * atomic rename, and status messages go to standard error instead.
+ */
+const STDOUT_PATHS: readonly string[] = [STDIO_PATH, '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'];
+
+export async function saveBackup(file: string, endpoints: readonly string[]): Promise<void> {
+  const isStdout = STDOUT_PATHS.includes(file);
+  if (isStdout && process.stdout.isTTY)
+    throw new UsageError(
+      'a backup is binary, and would garble the terminal',
+      'specify a file, or redirect the output',
+    );
+  const interruptController = new AbortController();
+  // Handle signals only if there is a partial file to remove. Otherwise use the default handling,
+  // because a pipe that is not being read would block forever. Devices and pipes are written
+  // directly; a path that does not exist yet becomes a file.
+  const fileStat = await stat(file).catch(() => undefined);
+  const hasNothingToRemove = isStdout || fileStat?.isFile() === false;
+  const removeSignalHandlers = onSignals(hasNothingToRemove ? [] : terminationSignals(), () => {
+    removeSignalHandlers();
+    interruptController.abort();
+  });
+  const backupHeaders: BackupHeader[] = [];
+  const blocks = captureHead(fetchBackup(endpoints, interruptController.signal), backupHeaders);
+  const progress = new ProgressLine();
+  try {
+    const bytes = await (isStdout
+      ? writeToStdout(blocks)
+      : writeBackup(file, blocks, (bytesWritten) => progress.show(bytesWritten)));
+    progress.end();
+    const [{ cluster, meta }] = backupHeaders as [BackupHeader];
+    const summary = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
+    if (isStdout) note(`saved ${summary}`);
+    else printLine(`saved ${summary}, to ${file}`);
+  } catch (error) {
+    progress.end();
+    if (interruptController.signal.aborted) throw new Exit(EXIT.interrupted);
+    throw backupHeaders.length > 0
+      ? toInterruptedError(error)
+      : await toStartError(error, endpoints);
+  } finally {
+    removeSignalHandlers();
+  }
+}
+
+async function* captureHead(
+  blocks: AsyncIterable<Uint8Array>,
+  backupHeaders: BackupHeader[],
+): AsyncGenerator<Uint8Array> {
+  for await (const block of blocks) {
+    if (backupHeaders.length === 0) backupHeaders.push(decodeBackupHeader(block)!);
+    yield block;
+  }
+}
+
+async function writeToStdout(blocks: AsyncIterable<Uint8Array>): Promise<number> {
+  let bytes = 0;
+  for await (const part of encodeBackupFile(blocks)) {
+    await writeBytes(part);
+    bytes += part.length;
+  }
+  return bytes;
+}
+
+async function toStartError(error: unknown, endpoints: readonly string[]): Promise<unknown> {
+  if (!isRollcallError(error, 'UNAVAILABLE')) return error;
+  const fallbackError = new Exit(
+    EXIT.noQuorum,
+    error.message,
+    'see `rollcall status`, then try again',
+  );
+  return (await diagnoseEndpoints(endpoints)) ?? fallbackError;
+}
+
+function toInterruptedError(error: unknown): unknown {
+  if (!isRollcallError(error)) return error;
+  const message = `the member stopped sending the backup: ${error.message}`;
+  return new Failure(message, 'nothing was saved: run it again');
+}
+
+/**
+ * A progress line on standard error, which is overwritten in place and shown only on a terminal.
+ */
+class ProgressLine {
+  #shownAtMs = Number.NEGATIVE_INFINITY;
+
+  show(bytes: number): void {
+    const nowMs = performance.now();
+    if (!process.stderr.isTTY || nowMs - this.#shownAtMs < PROGRESS_INTERVAL_MS) return;
+    this.#shownAtMs = nowMs;
+    process.stderr.write(`\r\x1b[K${describeSize(bytes)}`);
+  }
+
+  end(): void {
+    if (this.#shownAtMs > 0) process.stderr.write('\r\x1b[K');
+  }
+}
+
+/**
+ * The connect timeout. Keepalive cannot detect a member that hangs or is down, because no
+ * connection is ever established.
+ */
+const CONNECT_MS_MAX = 5_000;
+/**
+ * The gRPC channel options. Keepalive detects a member that stops responding after it has
+ * connected.
+ */
+const CHANNEL_OPTIONS = {
+  // Size the HTTP/2 flow-control window to hold several backup blocks. With a smaller window, each
+  // block would wait for several window updates.
+  'grpc-node.flow_control_window': 2 * 1024 * 1024,
+  'grpc.keepalive_time_ms': 10_000,
+  'grpc.keepalive_timeout_ms': 5_000,
+  'grpc.max_receive_message_length': 2 * BACKUP_BLOCK_BYTES_MAX,
+};
+
+/**
+ * Streams the blocks of a backup from the first member that provides one, with backpressure. Throws
+ * a RollcallError, which is ABORTED if `signal` aborts.
+ */
+export async function* fetchBackup(
+  endpoints: readonly string[],
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  for (const [i, endpoint] of endpoints.entries()) {
+    let bytes = 0;
+    try {
+      for await (const block of streamBlocks(endpoint, signal)) {
+        bytes += block.length;
+        yield block;
+      }
+      return;
+    } catch (error) {
+      if (signal.aborted) throw new RollcallError('ABORTED', 'interrupted');
+      // These errors are specific to one member, so another may succeed.
+      const canTryNextMember =
+        isRollcallError(error) && (error.retryable || error.code === 'CORRUPT');
+      if (bytes > 0 || i === endpoints.length - 1 || !canTryNextMember) throw error;
+    }
+  }
+}
+
+async function* streamBlocks(endpoint: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  const tls = findTls();
+  const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
+  const { credentials, options } = createSecurityProvider(
+    tls,
+    createSafeLogger(undefined),
+  )(endpoint);
+  const headers = addTokenHeader(new Metadata(), token.getTokenFor(endpoint));
+  const client = openClient(endpoint, credentials, { ...CHANNEL_OPTIONS, ...options });
+  const { path, requestSerialize, responseDeserialize } = services.Cluster.Backup;
+  const call = client.makeServerStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    {},
+    headers,
+  );
+  const cancelCall = (): void => call.cancel();
+  signal.addEventListener('abort', cancelCall, { once: true });
+  let isConnectTimedOut = false;
+  const connectTimer = setTimeout(() => {
+    isConnectTimedOut = client.getChannel().getConnectivityState(false) !== connectivityState.READY;
+    if (isConnectTimedOut) call.cancel();
+  }, CONNECT_MS_MAX);
+  // Without a listener, an error after the last read would be unhandled.
+  call.on('error', () => {});
+  try {
+    for await (const { block } of call) yield block;
+  } catch (error) {
+    if (isConnectTimedOut)
+      throw new RollcallError('UNAVAILABLE', `${endpoint}: connection timed out`, { endpoint });
+    throw withOutcome(toStreamError(error as ServiceError, endpoint), 'not-applied');
+  } finally {
+    clearTimeout(connectTimer);
+    signal.removeEventListener('abort', cancelCall);
+    call.cancel();
+    closeClient(client);
+  }
+}

@@ -1,0 +1,79 @@
+/** Table columns and formatting for members, shared by `status` and `members`. */
+import type { ServiceSummary } from '../../../client/index.js';
+import {
+  describeLag,
+  describeRole,
+  isAbsent,
+  isDiskHealthy,
+  type MemberView,
+} from '../../../format/member-health.js';
+import { describeServiceHealth } from '../../../format/service-health.js';
+import { count, describeDuration, describeSize } from '../../../format/units.js';
+import { type Column, paint, paintRole } from '../../output.js';
+
+/**
+ * Returns the basic member columns, which fit an 80-column terminal with any IPv4 address.
+ * `members` are all rows of the table.
+ */
+export const getMemberColumns = (members: readonly MemberView[]): readonly Column<MemberView>[] => [
+  { title: 'NAME', value: ({ member }) => member.name },
+  { title: 'ADDRESS', value: ({ member }) => member.address },
+  { title: 'ROLE', value: describeRole, paint: colorizeRole },
+  { title: 'BEHIND', value: (row) => describeLag(row, members), align: 'right' },
+  {
+    title: 'DISK',
+    value: (row) => (isAbsent(row) ? '' : describeDisk(row.view ?? row.member)),
+    paint: (text, row) => (isDiskHealthy(row) ? text : paint('red', text)),
+  },
+];
+
+/** The table column that shows whether the CLI's machine can reach each member directly. */
+export const REACHABLE_COLUMN: Column<MemberView> = {
+  title: 'REACHABLE',
+  value: ({ reachability }) => reachability,
+};
+
+export const USAGE_COLUMNS: readonly Column<MemberView>[] = [
+  {
+    title: 'UPTIME',
+    value: ({ view }) => (view === undefined ? '' : describeDuration(view.uptimeMs)),
+    align: 'right',
+  },
+  {
+    title: 'CLIENTS',
+    value: ({ view }) => (view === undefined ? '' : `${view.connections}`),
+    align: 'right',
+  },
+];
+
+export function describeDisk({
+  disk,
+  diskFreeBytes = 0,
+}: {
+  readonly disk: string;
+  readonly diskFreeBytes?: number;
+}): string {
+  if (diskFreeBytes === 0) return disk;
+  const freeSpaceText = `${describeSize(diskFreeBytes)} free`;
+  return disk === 'ok' || disk === '' ? freeSpaceText : `${disk}, ${freeSpaceText}`;
+}
+
+function colorizeRole(text: string, row: MemberView): string {
+  const hasLeader = row.view?.leader !== undefined;
+  return paintRole(text, hasLeader ? row.member.role : describeRole(row));
+}
+
+/**
+ * Maximum number of unhealthy services to display, worst first. `rollcall services` lists all of
+ * them.
+ */
+const UNHEALTHY_SHOWN_MAX = 5;
+
+/** Returns one line for each unhealthy service. */
+export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
+  const lines = unhealthy
+    .slice(0, UNHEALTHY_SHOWN_MAX)
+    .map((summary) => describeServiceHealth(summary.service, summary));
+  const omittedCount = unhealthy.length - lines.length;
+  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
+}

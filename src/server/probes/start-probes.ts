@@ -1,0 +1,96 @@
+/** Connects a probe runner to a member's state, network and API. */
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import { ManagedInstances } from '../../api/managed-instances.js';
+import type { MemberTask, MemberTaskContext } from '../../api/protocol-adapter.js';
+import { CheckAllowlist } from '../../health/allowlist.js';
+import { runCheck } from '../../health/check-loop.js';
+import { createProbe } from '../../health/probes/probe.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
+import { isRollcallError } from '../../model/errors.js';
+import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import type { TreeNode } from '../../model/node.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
+import type { MemberApi } from '../member-api.js';
+import { createDnsLookup, createMemberPolicy } from './member-policy.js';
+import { type ProbedInstance, ProbeRunner, type ProbeRunnerDeps } from './probe-runner.js';
+
+export const startProbes: MemberTask = (context) => {
+  const { time } = context;
+  const runner = new ProbeRunner(createRunnerDeps(context));
+  const onFault = createFaultHandler(context.logger, 'failed to update the health checks');
+  let isStopped = false;
+  // The member's API must not be called while it applies an entry.
+  const defer = (update: () => void): void =>
+    time.defer(() => {
+      try {
+        if (!isStopped) update();
+      } catch (error) {
+        onFault(error);
+      }
+    });
+  const stopObserving = context.observeManagedInstances({
+    replace: (nodes) =>
+      defer(() => runner.replace(nodes.flatMap((node) => toProbedInstance(node) ?? []))),
+    update: (path, node) =>
+      defer(() => {
+        const instance = node && toProbedInstance(node);
+        if (instance === undefined) runner.delete(path);
+        else runner.set(instance);
+      }),
+  });
+  return () => {
+    isStopped = true;
+    stopObserving();
+    runner.replace([]);
+  };
+};
+
+function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance | undefined {
+  if (extension?.owner === undefined) return undefined;
+  if (![...extension.definitions.values()].some(({ probe }) => probe)) return undefined;
+  return {
+    path,
+    incarnation: stat.incarnation,
+    extension: { ...extension, owner: extension.owner },
+  };
+}
+
+function createRunnerDeps(context: MemberTaskContext): ProbeRunnerDeps {
+  const { service, time, logger } = context;
+  const allowlist = new CheckAllowlist(context.checkNetworks);
+  const lookup = createDnsLookup();
+  const onFault = createFaultHandler(logger, 'failed to report the result of a health check');
+  const managedInstances = new ManagedInstances({ service, onFault, deps: time });
+  return {
+    time,
+    logger,
+    selfName: service.status().self.name,
+    getMembers: () => listProbingMembers(service),
+    probe: ({ target, timeoutMs }, { extension }, signal) => {
+      const policy = createMemberPolicy(allowlist, lookup, extension.owner.host);
+      return runCheck(createProbe(target, policy), timeoutMs, signal);
+    },
+    report: async ({ path, incarnation }, checkId, result) => {
+      const instance = { service: lastPathSegment(parentPath(path)!), id: lastPathSegment(path) };
+      const namespace = toNamespaceName(extractNamespaceRoot(path));
+      const caller = {
+        principal: { identities: [LOCAL_MEMBER_IDENTITY], namespace },
+        timeoutMs: 0,
+      };
+      try {
+        await managedInstances.report({ ...instance, checkId, incarnation }, result, caller);
+      } catch (error) {
+        // There is no leader, or the check was removed meanwhile.
+        if (!isRollcallError(error)) onFault(error);
+      }
+    },
+  };
+}
+
+function listProbingMembers(service: MemberApi): readonly string[] | undefined {
+  if (!service.status().hasQuorum) return undefined;
+  return service
+    .members()
+    .filter(({ reachable, status }) => reachable && status.role !== 'quarantined')
+    .map(({ status }) => status.name);
+}

@@ -1,0 +1,16 @@
+/** SDK clients for the tests of `npm test`. */
+import type { InternalClient } from '../../../src/client/api/internal.js';
+import { connectInternal } from '../../../src/client/connect.js';
+import type { ClientOptions } from '../../../src/client/index.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
+
+/**
+ * Calls the SDK's `connect` with a default timeout so long that only a hang reaches it. The SDK's
+ * own default of five seconds can expire on a machine that is short of CPU.
+ */
+export function connect(
+  endpoints: string | readonly string[],
+  options: ClientOptions = {},
+): InternalClient {
+  return connectInternal(endpoints, { timeoutMs: WAIT_TIMEOUT_MS, ...options });
+}

@@ -1,0 +1,103 @@
+/**
+ * Creates a copy of the built CLI with individual lines patched. Tests use it to run members with
+ * different limits, so that what takes minutes in production takes moments, or to simulate a newer
+ * build. Loader hooks would avoid the copy, but they resolve each module on another thread, which
+ * delays member startup by many seconds on a busy machine.
+ */
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+
+export interface SourcePatch {
+  /** Path of the file to patch, relative to dist/. */
+  readonly file: string;
+  /** Pattern of the text to replace. It must match. */
+  readonly line: RegExp;
+  readonly replacement: string;
+}
+
+/** Returns the path, relative to dist/, of the `limits.js` that defines the limit. */
+function findLimitsFile(name: string): string {
+  const dist = join(ROOT, 'dist');
+  const file = readdirSync(dist, { recursive: true, encoding: 'utf8' })
+    .filter((path) => basename(path) === 'limits.js')
+    .find((path) => readFileSync(join(dist, path), 'utf8').includes(`export const ${name} = `));
+  if (file === undefined) throw new Error(`no limits.js under dist/ defines ${name}`);
+  return file;
+}
+
+/** Returns patches that replace production limits with the given values. */
+export function overrideLimits(limits: Readonly<Record<string, number>>): SourcePatch[] {
+  return Object.entries(limits).map(([name, value]) => ({
+    file: findLimitsFile(name),
+    line: new RegExp(`export const ${name} = [^;]+;`),
+    replacement: `export const ${name} = ${value};`,
+  }));
+}
+
+/**
+ * Returns patches that simulate a future build, which supports one more cluster version and
+ * introduces quotas in that version.
+ */
+export function newerBuildPatches(): SourcePatch[] {
+  const file = 'model/cluster-version.js';
+  return [
+    {
+      file,
+      line: /export const MAX_SUPPORTED_VERSION = [^;]+;/,
+      replacement: `export const MAX_SUPPORTED_VERSION = ${MAX_SUPPORTED_VERSION + 1};`,
+    },
+    {
+      file,
+      line: /const COMMAND_MIN_VERSIONS = \{/,
+      replacement: `const COMMAND_MIN_VERSIONS = { setQuota: ${MAX_SUPPORTED_VERSION + 1},`,
+    },
+  ];
+}
+
+/** Returns patches that simulate an older build, which lacks the Diagnose RPC. */
+export function olderBuildPatches(): SourcePatch[] {
+  return [
+    { file: 'gen/version.js', line: /VERSION = '[^']+'/, replacement: "VERSION = '0.0.9'" },
+    { file: 'api/member-operations.js', line: /^ +Diagnose: {$/m, replacement: 'NotYet: {' },
+  ];
+}
+
+/**
+ * Selects the unbundled modules for the copy. The bundled CLI cannot be patched, because its code
+ * no longer matches the source lines.
+ */
+function isUnbundledModule(path: string): boolean {
+  return !/\.(map|d\.ts)$/.test(path) && path !== join(ROOT, 'dist', 'command');
+}
+
+/**
+ * Creates the patched copy in `dir`, unless it already exists, and returns the path of its main
+ * module.
+ */
+export function createPatchedBuild(dir: string, patches: readonly SourcePatch[]): string {
+  const dist = join(dir, 'dist');
+  const main = join(dist, 'cli', 'main.js');
+  if (existsSync(dir)) return main;
+  mkdirSync(dir);
+  cpSync(join(ROOT, 'dist'), dist, { recursive: true, filter: isUnbundledModule });
+  cpSync(join(ROOT, 'package.json'), join(dir, 'package.json'));
+  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
+  for (const { file, line, replacement } of patches) {
+    const source = readFileSync(join(dist, file), 'utf8');
+    if (!line.test(source)) throw new Error(`patch pattern ${line} does not match in ${file}`);
+    writeFileSync(join(dist, file), source.replace(line, replacement));
+  }
+  return main;
+}

@@ -1,0 +1,64 @@
+/**
+ * Setup that runs before each test file in the tiers that may not start processes (see
+ * test/tiers.mjs). It seeds the property tests, and fails any test that opens a socket or starts a
+ * process against its tier's rules.
+ */
+import childProcess from 'node:child_process';
+import dgram from 'node:dgram';
+import { syncBuiltinESMExports } from 'node:module';
+import net from 'node:net';
+import fc from 'fast-check';
+import { afterAll, afterEach, inject } from 'vitest';
+import { FOLDERS } from '../../tiers.mjs';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    folder: keyof typeof FOLDERS;
+    seed: number;
+  }
+}
+
+const folder = inject('folder');
+const violations: string[] = [];
+const restorers: (() => void)[] = [];
+
+/**
+ * Replaces a method with one that throws. The violation is also recorded, because the code under
+ * test may catch the error.
+ */
+function forbid<Owner extends object>(owner: Owner, method: keyof Owner, message: string): void {
+  const original = owner[method];
+  owner[method] = (() => {
+    violations.push(message);
+    throw new Error(message);
+  }) as never;
+  restorers.push(() => {
+    owner[method] = original;
+  });
+}
+
+function reportViolations(): void {
+  const [first] = violations.splice(0);
+  if (first !== undefined) throw new Error(first);
+}
+
+fc.configureGlobal({ seed: inject('seed') });
+
+const NO_PROCESSES = `tests in test/${folder} may not start processes: move the test to test/e2e`;
+forbid(childProcess.ChildProcess.prototype, 'spawn' as never, NO_PROCESSES);
+for (const method of ['spawnSync', 'execSync', 'execFileSync'] as const)
+  forbid(childProcess, method, NO_PROCESSES);
+if (!FOLDERS[folder].sockets) {
+  const message = `tests in test/${folder} may not open sockets: move the test to test/protocol or test/integration`;
+  forbid(net.Server.prototype, 'listen', message);
+  forbid(net.Socket.prototype, 'connect', message);
+  forbid(dgram.Socket.prototype, 'bind', message);
+}
+syncBuiltinESMExports();
+
+afterEach(reportViolations);
+afterAll(() => {
+  for (const restore of restorers) restore();
+  syncBuiltinESMExports();
+  reportViolations();
+});
