@@ -469,6 +469,8 @@ export interface Event {
   readonly health: InstanceHealth | undefined;
   /** See `WatchRequest.with_protocol_data`. */
   readonly protocolData: ProtocolData | undefined;
+  /** Name of the oneof field that is set. */
+  readonly _protocolData?: 'protocolData';
 }
 
 /** An operator override, which drains or blocks an instance regardless of what the instance reports. */
@@ -566,6 +568,8 @@ export interface SnapshotNode {
   readonly health: InstanceHealth | undefined;
   /** See `WatchRequest.with_protocol_data`. */
   readonly protocolData: ProtocolData | undefined;
+  /** Name of the oneof field that is set. */
+  readonly _protocolData?: 'protocolData';
 }
 
 export interface Events {

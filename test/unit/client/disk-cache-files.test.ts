@@ -98,7 +98,7 @@ describe('the disk cache format', () => {
   test('a cache file with a newer format version is rejected with that reason', () => {
     const newerFormatText = encodeToBuffer(cachedInstanceList())
       .toString()
-      .replace('roll 1\n', 'roll 2\n');
+      .replace('cache 1\n', 'cache 2\n');
     expect(decodeFully(Buffer.from(newerFormatText)).rejectReason).toMatchInlineSnapshot(
       `"the file has format version 2, which is newer than this client supports"`,
     );
