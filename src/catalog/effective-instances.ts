@@ -76,11 +76,13 @@ const needsNoRouting = memoizeWeak(
 
 /**
  * Returns whether routing would leave the service's instances unchanged: it has no traffic split,
- * and no instance has weight 0 or was restored from a backup.
+ * and no instance has weight 0 or was restored from a backup. Memoized, because every subscriber
+ * asks at every change.
  */
-export function isUnrouted({ instances, settings }: Service): boolean {
-  return parseSplit(settings) === undefined && needsNoRouting(instances);
-}
+export const isUnrouted = memoizeWeak(
+  ({ instances, settings }: Service) =>
+    parseSplit(settings) === undefined && needsNoRouting(instances),
+);
 
 const instancesById = memoizeWeak(
   (instances: readonly Instance[]) => new Map(instances.map((instance) => [instance.id, instance])),

@@ -90,12 +90,11 @@ export class InstanceCursor {
     const previous = this.#position;
     const isRouted = this.#options.appliesRouting && !isUnrouted(state);
     const changes = this.#getChanges(state, isRouted);
-    const updates: InstanceUpdate[] = changes ?? [this.#getSnapshot(state, isRouted)];
-    if (changes === undefined || state.settings.revision !== previous?.settings.revision)
-      updates.push({ type: 'settings' });
+    const updates = changes ?? [this.#getSnapshot(state, isRouted)];
     this.#position = state;
     this.#clusterEpoch = state.clusterEpoch;
-    return updates;
+    const hasSettings = state.settings.revision === previous?.settings.revision;
+    return changes !== undefined && hasSettings ? updates : [...updates, { type: 'settings' }];
   }
 
   /** Frees the instance list. The next update is a resync snapshot. */
@@ -107,7 +106,7 @@ export class InstanceCursor {
   }
 
   /** Returns undefined if the subscriber needs a snapshot. */
-  #getChanges(state: ServiceState, isRouted: boolean): ChangesUpdate[] | undefined {
+  #getChanges(state: ServiceState, isRouted: boolean): readonly ChangesUpdate[] | undefined {
     const previous = this.#position;
     if (state.clusterEpoch !== this.#clusterEpoch) return undefined;
     if (previous === undefined) return isRouted ? undefined : this.#resume(state);
@@ -124,7 +123,7 @@ export class InstanceCursor {
     return changes.length === 0 ? [] : [{ type: 'changes', revision, changes, isCoalesced }];
   }
 
-  #resume(state: ServiceState): ChangesUpdate[] | undefined {
+  #resume(state: ServiceState): readonly ChangesUpdate[] | undefined {
     const { filter, appliesRouting, resumeFrom } = this.#options;
     if (resumeFrom === undefined || !this.#canResume) return undefined;
     // Earlier settings may have routed the list that the subscriber has.
@@ -159,10 +158,10 @@ export class InstanceCursor {
     return view;
   }
 
-  #replay(missed: readonly InstanceChange[]): ChangesUpdate[] {
+  #replay(missed: readonly InstanceChange[]): readonly ChangesUpdate[] {
     const { filter } = this.#options;
     const updates = splitByRevision(missed);
-    if (filter === undefined) return [...updates];
+    if (filter === undefined) return updates;
     return updates.flatMap((update) => {
       const changes = update.changes.flatMap((change) => this.#applyFilter(change, filter) ?? []);
       return changes.length === 0 ? [] : { ...update, changes };

@@ -460,6 +460,8 @@ export interface WatchStart extends RequestBase {
    * resync snapshot.
    */
   readonly start: 'now' | 'snapshot' | 'epochChanged' | Revision;
+  /** Set if the client reads the changes from a shared view, so that they need not be delivered. */
+  readonly skipsEvents?: true;
 }
 
 export interface WatchEnd {

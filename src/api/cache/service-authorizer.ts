@@ -55,7 +55,8 @@ export class ServiceAuthorizer {
 
   /** Throws DENIED unless the client may read the service. */
   authorize(): void {
-    const [access, identities] = [this.#access, this.#identities];
+    const access = this.#access;
+    const identities = this.#identities;
     if (this.#allowedBy !== access.rulesVersion) {
       const denial =
         access.checkNamespaceAccess(identities, this.#root) ??
@@ -72,6 +73,7 @@ export class ServiceAuthorizer {
    * undefined for a range that may contain them, so that the client gets a snapshot instead.
    */
   filter(state: CachedServiceState): ServiceState {
+    if (!this.#access.hasAnyAcl && state.aclRevisions.size === 0) return state;
     const instances = this.#filterInstances(state);
     let hiddenUntil = instances === state.instances ? 0 : state.lastChangeRevision;
     for (const [aclId, revision] of state.aclRevisions)
@@ -97,9 +99,8 @@ export class ServiceAuthorizer {
     return visible;
   }
 
-  #findAclIds({ instances, aclRevisions }: CachedServiceState): Map<Instance, number> {
+  #findAclIds({ instances }: CachedServiceState): Map<Instance, number> {
     const aclIds = new Map<Instance, number>();
-    if (!this.#access.hasAnyAcl && aclRevisions.size === 0) return aclIds;
     for (const instance of instances) {
       const path = qualifyPath(this.#root, instancePath(instance.service, instance.id));
       // If the node was deleted and the view has not applied that yet, use its last known ACL.

@@ -22,6 +22,16 @@ import { encodeBookmark, encodeSubscribeResponse, encodeUpdate } from './subscri
 
 type Call = ServerCall<wire.SubscribeRequest, unknown>;
 
+const WATCH = {
+  type: 'watch',
+  id: 1,
+  timeoutMs: 0,
+  watch: 1,
+  scope: 'subtree',
+  start: 'now',
+  skipsEvents: true,
+} as const;
+
 export function subscribe(context: GrpcContext, call: Call): RollcallError | undefined {
   const filter = parseInstanceFilter(call.request.filter);
   if (filter instanceof RollcallError) return filter;
@@ -58,15 +68,11 @@ class Subscription extends AttachedCall {
         write: (bytes) => this.writer.write(bytes),
       },
     });
-    const path = servicePath(service);
-    this.attachment.submit([
-      { type: 'watch', id: 1, timeoutMs: 0, watch: 1, path, scope: 'subtree', start: 'now' },
-    ]);
+    this.attachment.submit([{ ...WATCH, path: servicePath(service) }]);
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      if (delivery.type === 'events') continue;
       const rejection = getRejection(delivery);
       if (rejection !== undefined) return this.fail(rejection.error);
       if (delivery.type === 'outcome') this.#open();

@@ -36,6 +36,8 @@ export interface EncodedText {
   readonly plain: Buffer;
   /** The same text, framed as an HTTP/1.1 chunk. */
   readonly chunk: Buffer;
+  /** False for a part of an event that continues. */
+  readonly endsEvent: boolean;
 }
 
 /**
@@ -47,17 +49,15 @@ export function encodeText(text: string): EncodedText {
   // Allocate outside Node's shared buffer pool, because a cached event would otherwise keep a whole
   // pool slab in memory.
   const chunk = Buffer.alloc(Buffer.byteLength(framedText), framedText);
-  return { plain: chunk.subarray(chunk.indexOf('\n') + 1, -2), chunk };
+  return {
+    plain: chunk.subarray(chunk.indexOf('\n') + 1, -2),
+    chunk,
+    endsEvent: text.endsWith('\n'),
+  };
 }
 
 function frameChunk(text: string): string {
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
-}
-
-const LINE_FEED = 0x0a;
-
-function endsEvent(text: string | EncodedText): boolean {
-  return typeof text === 'string' ? text.endsWith('\n') : text.plain.at(-1) === LINE_FEED;
 }
 
 export interface EventStreamDeps {
@@ -179,7 +179,7 @@ export class EventStream {
     // Discard the event ID that was waiting for the next heartbeat, because the event being written
     // carries its own ID.
     this.#pendingIdLine = '';
-    this.#isInsideEvent = !endsEvent(text);
+    this.#isInsideEvent = !(typeof text === 'string' ? text.endsWith('\n') : text.endsEvent);
     if (this.#sink.write(this.#frame(text))) return;
     if (!this.#isFull) {
       this.#fullSinceMs = this.#deps.deps.nowMs();

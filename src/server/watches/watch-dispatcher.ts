@@ -107,6 +107,7 @@ export class WatchHub {
       id: request.watch,
       channel,
       quotaKey: subscriber.binding.quotaKey,
+      skipsEvents: request.skipsEvents === true,
       position: undefined,
       scan: undefined,
     };
@@ -198,7 +199,7 @@ export class WatchHub {
     const isVisibleToAll = this.#aclFilter.isVisibleToAll(batch, channel);
     let remainingBudget = budget;
     for (const watch of channel.watches) {
-      if (watch.position !== undefined) continue;
+      if (watch.position !== undefined || watch.skipsEvents) continue;
       const { subscriber } = watch;
       // A connection must receive events in revision order (guarantee W10). If it has a lagging
       // watch, this watch must lag too, so that they catch up together.

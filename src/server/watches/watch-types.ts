@@ -76,6 +76,7 @@ export interface Watch {
   readonly channel: Channel;
   /** Quota key of the client at the time it started the watch. */
   readonly quotaKey: string;
+  readonly skipsEvents: boolean;
   /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
   /**

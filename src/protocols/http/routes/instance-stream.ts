@@ -5,7 +5,11 @@
 
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import type { InstanceChange } from '../../../catalog/instance-changes.js';
-import type { ChangesUpdate, InstanceUpdate } from '../../../catalog/instance-cursor.js';
+import type {
+  ChangesUpdate,
+  InstanceUpdate,
+  SnapshotUpdate,
+} from '../../../catalog/instance-cursor.js';
 import { truncateOutput } from '../../../health/check-output.js';
 import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import { isRollcallError } from '../../../model/errors.js';
@@ -84,24 +88,29 @@ const CHANGE_TYPE_NAMES: Readonly<Record<InstanceChange['type'], string>> = {
   leave: 'LEAVE',
 };
 
-function* encodeUpdate(
-  update: InstanceUpdate,
-  state: ServiceState,
+function encodeUpdate(update: InstanceUpdate, state: ServiceState): Iterator<string | EncodedText> {
+  if (update.type === 'changes') return encodeChanges(update, state.clusterEpoch);
+  return update.type === 'snapshot'
+    ? encodeSnapshot(update, state)
+    : [encodeSettings(state)].values();
+}
+
+function* encodeSnapshot(
+  { instances, resync, isEpochChanged }: SnapshotUpdate,
+  { lastChangeRevision: revision, clusterEpoch }: ServiceState,
 ): Generator<string | EncodedText> {
-  const { lastChangeRevision: revision, clusterEpoch, settings } = state;
-  if (update.type === 'changes') yield* encodeChanges(update, clusterEpoch);
-  else if (update.type === 'snapshot') {
-    const { instances, resync, isEpochChanged } = update;
-    yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
-    yield* serializeInstances(instances);
-    yield `],"revision":${revision},"resync":${resync},"epochChanged":${isEpochChanged}}\n\n`;
-  } else {
-    const json = toJson(
-      'ServiceSettings',
-      toSettingsMessage(settings, { version: settings.version, revision: settings.revision }),
-    );
-    yield formatSseEvent('settings', JSON.stringify(json), { clusterEpoch, revision });
-  }
+  yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
+  yield* serializeInstances(instances);
+  yield `],"revision":${revision},"resync":${resync},"epochChanged":${isEpochChanged}}\n\n`;
+}
+
+function encodeSettings({
+  lastChangeRevision: revision,
+  clusterEpoch,
+  settings,
+}: ServiceState): string {
+  const json = toJson('ServiceSettings', toSettingsMessage(settings, settings));
+  return formatSseEvent('settings', JSON.stringify(json), { clusterEpoch, revision });
 }
 
 /** The encoded parts of a `changes` event, shared by all clients that receive it. */
