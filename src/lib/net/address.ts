@@ -45,7 +45,9 @@ export function parseEndpoint(text: string): string | undefined {
  */
 export function extractHost(endpoint: string): string {
   const colonIndex = endpoint.lastIndexOf(':');
-  return colonIndex < 0 ? endpoint : endpoint.slice(0, colonIndex).replace(/^\[(.*)\]$/, '$1');
+  if (colonIndex < 0) return endpoint;
+  const hasBrackets = endpoint[0] === '[' && endpoint[colonIndex - 1] === ']';
+  return hasBrackets ? endpoint.slice(1, colonIndex - 1) : endpoint.slice(0, colonIndex);
 }
 
 /** Formats the remote address and port of a socket for log messages. */
