@@ -6,7 +6,7 @@
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import { effectiveInstances, route } from '../../catalog/routing.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { memoizeWeak, memoizeWeakOnReuse } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
@@ -41,11 +41,14 @@ function toHealthEntry(instance: ListedInstance) {
   };
 }
 
-/** An entry is retained as an object only once a filter has needed it. */
+/**
+ * An entry is retained as an object only once a filter has needed it, and as text only once a second
+ * body has. The cached body serves a service that does not change.
+ */
 function memoizeEntries(toEntry: (instance: ListedInstance) => object) {
   return {
     getEntry: memoizeWeak(toEntry),
-    getText: memoizeWeak((instance: ListedInstance) => JSON.stringify(toEntry(instance))),
+    getText: memoizeWeakOnReuse((instance: ListedInstance) => JSON.stringify(toEntry(instance))),
   };
 }
 

@@ -1,10 +1,10 @@
 /**
- * Serializes instances as JSON. Each instance is serialized once while it is unchanged, since a
- * thousand clients may receive it. Long lists are produced in chunks, so that other work can run in
- * between.
+ * Serializes instances as JSON. Each instance is serialized at most twice while it is unchanged,
+ * since a thousand clients may receive it. Long lists are produced in chunks, so that other work can
+ * run in between.
  */
 
-import { memoizeWeak } from '../../../lib/collections/group-by.js';
+import { memoizeWeakOnReuse } from '../../../lib/collections/group-by.js';
 import type { HealthCheck } from '../../../model/health-check.js';
 import type { Instance } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
@@ -22,7 +22,7 @@ let instanceFieldNames: readonly (keyof Instance)[] | undefined;
  * Serializes an instance exactly like the API's Instance message in JSON, without building that
  * message first.
  */
-export const serializeInstance = memoizeWeak((instance: Instance): string => {
+export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string => {
   instanceFieldNames ??= fieldNames('Instance') as readonly (keyof Instance)[];
   const fields: Record<string, unknown> = {};
   for (const name of instanceFieldNames)

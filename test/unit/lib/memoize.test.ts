@@ -1,0 +1,10 @@
+import { expect, test, vi } from 'vitest';
+import { memoizeWeakOnReuse } from '../../../src/lib/collections/group-by.js';
+
+test('memoizeWeakOnReuse computes a result twice for each key, and then retains it', () => {
+  const compute = vi.fn(({ text }: { text: string }) => text);
+  const getText = memoizeWeakOnReuse(compute);
+  const [empty, other] = [{ text: '' }, { text: 'a' }];
+  expect([empty, empty, other, empty, empty].map(getText)).toEqual(['', '', 'a', '', '']);
+  expect(compute.mock.calls.flat()).toEqual([empty, empty, other]);
+});
