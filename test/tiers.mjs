@@ -33,7 +33,7 @@ export const TIERS = {
     title: 'lint, types, and the unit, protocol and smoke tests',
     projects: ['unit', 'protocol', 'smoke'],
     hasChecks: true,
-    minutes: 2,
+    minutes: 2.5,
   },
   integration: {
     title: 'integration tests',
