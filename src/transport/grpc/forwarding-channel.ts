@@ -17,8 +17,14 @@ import {
   toPeerCallError,
 } from './peer-service.js';
 
-/** An unused connection is closed after this time. The web UI and rollouts query more often. */
-const IDLE_TIMEOUT_MS = 60_000;
+const CHANNEL_OPTIONS = {
+  // The web UI and rollouts query more often than this.
+  'grpc.client_idle_timeout_ms': 60_000,
+  // Detects a connection that hangs while the peer link is healthy.
+  'grpc.keepalive_time_ms': 2_000,
+  'grpc.keepalive_timeout_ms': 3_000,
+  'grpc.keepalive_permit_without_calls': 1,
+};
 
 export class ForwardingChannel {
   readonly #peer: ConfiguredMember;
@@ -83,7 +89,7 @@ export class ForwardingChannel {
     const resolvedAddress = await resolveHostPort(address);
     return dialPeer(
       { address, resolvedAddress, authenticator: this.#authenticator, expectedName },
-      { 'grpc.client_idle_timeout_ms': IDLE_TIMEOUT_MS },
+      CHANNEL_OPTIONS,
     );
   }
 }

@@ -1,6 +1,7 @@
 /** Tests the connection over which a member forwards client requests to a peer. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../../support/contract/transport.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import { startTransport, TlsCluster } from '../../support/transport/support.js';
 
 const REQUEST = { request: Uint8Array.of(1), client: '[]:0', identities: [], namespace: '' };
@@ -19,7 +20,7 @@ async function startPair() {
   };
   const b = await startPeer();
   const forward = (timeoutMs = TIMEOUT_MS) => a.transport.forwardRequest(b.id, REQUEST, timeoutMs);
-  return { b, startPeer, forward, authenticator, dial: vi.spyOn(authenticator, 'dial') };
+  return { a, b, startPeer, forward, authenticator, dial: vi.spyOn(authenticator, 'dial') };
 }
 
 it('concurrent and later requests to a peer share one TLS handshake', async () => {
@@ -60,4 +61,17 @@ it('a request reaches a peer that has returned at another address', async () => 
   await expect(forward()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   await startPeer();
   expect([...(await forward())]).toEqual([2]);
+});
+
+it('a connection that hangs is replaced, although the peer link stays up', async () => {
+  const { a, b, forward, dial } = await startPair();
+  const proxy = await FaultProxy.start({ target: b.peerAddress });
+  onTestFinished(() => proxy.close());
+  a.transport.setPeers([a, { ...b, peerAddress: proxy.address }]);
+  await until(() => expect(a.transport.traffic()).toMatchObject([{ isConnected: true }]));
+  await forward();
+  const [{ localPort }] = dial.mock.lastCall!;
+  proxy.blackhole((port) => port === localPort);
+  await expect(forward(50)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await expect.poll(() => forward(200).catch(() => undefined), { timeout: 20_000 }).toBeDefined();
 });
