@@ -200,9 +200,10 @@ export interface Registration extends AsyncDisposable {
   }): AsyncIterable<RegistrationStatus>;
   /**
    * Resolves once the instance has been registered, which only the `retry` option can leave open.
-   * Rejects with `reason`, or with CLOSED, if the registration ends first.
+   * Rejects with `reason`, or with CLOSED, if the registration ends first. There is no default
+   * timeout; TIMEOUT and ABORTED end only the wait.
    */
-  ready(): Promise<Registration>;
+  ready(options?: CallOptions): Promise<Registration>;
   /**
    * Replaces the instance's fields, checks and maintenance mode in one revision, and resolves with
    * the updated instance. It writes nothing if they are unchanged. `timeoutMs` defaults to 5000.

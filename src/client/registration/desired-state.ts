@@ -5,7 +5,7 @@
  * Invariant: a desired state can be sent. One that cannot would make the next re-registration fail.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { applySpecDefaults } from '../../catalog/registration-spec.js';
+import { applySpecDefaults, validateSpec } from '../../catalog/registration-spec.js';
 import { type CheckInput, parseCheck, parseChecks } from '../../catalog/reported-checks.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import { isWildcard } from '../../lib/net/address.js';
@@ -55,10 +55,11 @@ export function parseFields(
   return copyFields(fields);
 }
 
-/** Validates the argument of `Registration.update`. */
+/** Validates the argument of `Registration.update`. It keeps the results of `periodicCheckIds`. */
 export function parseDesiredInstance(
   input: api.DesiredInstance,
   defaults: FieldDefaults,
+  periodicCheckIds: ReadonlySet<string>,
 ): (state: DesiredState) => DesiredState {
   checkObject('desired', input);
   checkOptions('desired instance', input);
@@ -66,7 +67,17 @@ export function parseDesiredInstance(
   checkMaintenanceReason(maintenance);
   const fields = parseFields(input, defaults);
   const checks = input.checks === undefined ? undefined : parseCheckResults(input.checks);
-  return (state) => ({ fields, checks: checks ?? state.checks, maintenance, protocolData });
+  return (state) => {
+    if (checks === undefined) return { fields, checks: state.checks, maintenance, protocolData };
+    const periodic = state.checks.filter(({ id }) => periodicCheckIds.has(id));
+    const others = checks.filter(({ id }) => !periodicCheckIds.has(id));
+    return {
+      fields,
+      checks: periodic.length === 0 ? checks : parseCheckResults([...periodic, ...others]),
+      maintenance,
+      protocolData,
+    };
+  };
 }
 
 const IMMUTABLE_FIELDS = ['service', 'id', 'registeredAt'] as const;
@@ -100,6 +111,7 @@ function checkFields(fields: api.InstanceFields, address: string): void {
   const areAllStrings = [address, protocol, basePath].every((field) => typeof field === 'string');
   if (areAllStrings) checkRequest(validateInstanceUrl(spec));
   planRegister(spec, {});
+  checkRequest(validateSpec({ ...spec, service: 'any' }));
 }
 
 /** Returns the state with a validated check result. A change of the output alone is ignored. */
@@ -158,9 +170,9 @@ export function revertChange(
 }
 
 /**
- * Returns the part of a rejected state that can still be written: the check results and the start
- * of maintenance mode, on top of what the cluster has accepted. Without this, fields that exceed a
- * quota would keep a failing instance UP.
+ * Returns the part of a rejected state that can still be written: the check results, a state other
+ * than UP and the start of maintenance mode, on top of what the cluster has accepted. Without this,
+ * fields that exceed a quota would keep a failing instance UP.
  */
 export function toHealthFallback(
   desired: DesiredState,
@@ -171,5 +183,7 @@ export function toHealthFallback(
   const checks = desired.checks.filter(
     ({ id }) => code !== 'TOO_LARGE' || written.checks.some((other) => other.id === id),
   );
-  return { ...written, checks, maintenance: desired.maintenance ?? written.maintenance };
+  const { state } = desired.fields;
+  const fields = state === 'UP' ? written.fields : { ...written.fields, state };
+  return { ...written, fields, checks, maintenance: desired.maintenance ?? written.maintenance };
 }

@@ -279,8 +279,8 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   checkTimeouts(options);
   checkMaintenanceReason(options.maintenance);
   const isRetryValid = [undefined, 'transient', 'always'].includes(options.retry);
-  check('option retry', isRetryValid, '"transient" or "always"');
-  check('option checks', Array.isArray(options.checks ?? []), 'an array of health checks');
+  check('retry', isRetryValid, '"transient" or "always"');
+  check('checks', Array.isArray(options.checks ?? []), 'an array of health checks');
 }
 
 function checkTimeouts(options: PruneResumedOptions): void {

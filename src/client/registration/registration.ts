@@ -21,8 +21,19 @@ import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
-import { clientClosedError, ignoreErrorCodes } from '../core/operation.js';
-import { checkNonNegativeInteger, checkOptions, checkText } from '../core/validate-arguments.js';
+import {
+  abortedError,
+  clientClosedError,
+  ignoreErrorCodes,
+  waitTimeoutError,
+} from '../core/operation.js';
+import {
+  checkNonNegativeInteger,
+  checkOptions,
+  checkSignal,
+  checkText,
+  checkTimeout,
+} from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import {
   planDeregister,
@@ -89,6 +100,10 @@ export class ServiceRegistration implements api.Registration {
   #clusterEpoch = '';
   /** The last state that the cluster confirmed. Undefined while the instance has to register. */
   #written: DesiredState | undefined;
+  /** The last state that the cluster confirmed, and its revision. It outlives a lost session. */
+  #accepted: { readonly state: DesiredState; readonly revision: number } | undefined;
+  /** The checks that a `CheckMonitor` runs. It reports only changes, so `update` must keep them. */
+  readonly #periodicCheckIds = new Set<string>();
   /** True if the catalog may differ from `#written`: after an unknown outcome, or a new address. */
   #mustWrite = false;
   #isReconciling = false;
@@ -170,12 +185,23 @@ export class ServiceRegistration implements api.Registration {
     return this.#ready;
   }
 
-  ready(): Promise<this> {
-    return this.#ready;
+  async ready(options: api.CallOptions = {}): Promise<this> {
+    checkOptions('ready', options);
+    const { timeoutMs, signal } = options;
+    if (timeoutMs !== undefined) checkTimeout(timeoutMs);
+    checkSignal(signal);
+    await withDeadline({ time: this.#deps.time, timeoutMs, signal }, (deadlineSignal) =>
+      this.#status.waitFor(() => this.#registered !== undefined || this.#isEnded, deadlineSignal),
+    );
+    if (this.#registered !== undefined || this.#isEnded) return this.#ready;
+    if (signal?.aborted === true) throw abortedError(signal);
+    const text = 'timed out waiting for the registration';
+    throw waitTimeoutError(text, this.#deps.disconnectError.value, this.#attemptError);
   }
 
   async update(desired: api.DesiredInstance, options?: api.CallOptions): Promise<Instance> {
-    const apply = parseDesiredInstance(desired, this.#deps.defaults);
+    const apply = parseDesiredInstance(desired, this.#deps.defaults, this.#periodicCheckIds);
+    this.#rewriteIfModified();
     return this.#change({ apply, isKeptIfRejected: true }, options);
   }
 
@@ -184,7 +210,16 @@ export class ServiceRegistration implements api.Registration {
    * written when the cluster is reachable again. A rejected update is reverted.
    */
   set(patch: api.InstancePatch, options?: api.CallOptions): Promise<Instance> {
+    this.#rewriteIfModified();
     return this.#change({ apply: (state) => withPatch(state, patch) }, options);
+  }
+
+  /** Makes the next change a write, even an unchanged one, if another client has written since. */
+  #rewriteIfModified(): void {
+    const { instance } = this.#registered ?? {};
+    if (instance === undefined) return;
+    const nodeRevision = instance.nodeRevision ?? instance.revision;
+    this.#mustWrite ||= nodeRevision > this.#accepted!.revision;
   }
 
   setState(state: InstanceState, options?: api.CallOptions): Promise<Instance> {
@@ -197,7 +232,11 @@ export class ServiceRegistration implements api.Registration {
     return this.setState(state === 'STARTING' ? 'UP' : state, options);
   }
 
-  reportCheck(update: api.CheckUpdate, options?: api.CallOptions): Promise<Instance> {
+  reportCheck(
+    update: api.CheckUpdate,
+    options?: api.CallOptions & { readonly isPeriodic?: true },
+  ): Promise<Instance> {
+    if (options?.isPeriodic) this.#periodicCheckIds.add(update.id);
     return this.#change({ apply: (state) => withCheckResult(state, update) }, options);
   }
 
@@ -420,7 +459,7 @@ export class ServiceRegistration implements api.Registration {
     } catch (cause) {
       if (this.#isEnded || this.#isClosing) return false;
       const error = toRollcallError(cause);
-      if (written === undefined) this.#onRegisterFailed(error, attempt);
+      if (written === undefined) await this.#onRegisterFailed(error, attempt, getOptions);
       else await this.#onUpdateFailed(error, attempt);
       return false;
     }
@@ -463,6 +502,7 @@ export class ServiceRegistration implements api.Registration {
       this.#registered = registerResult;
       this.#clusterEpoch = connection.watches.clusterEpoch;
       this.#written = desired;
+      this.#accepted = { state: desired, revision: registerResult.revision };
       this.#mustWrite = false;
       this.#onRegistered(watch);
     } catch (error) {
@@ -487,6 +527,7 @@ export class ServiceRegistration implements api.Registration {
       const { revision, drainWaitMs } = await this.#connection!.call(plan, options);
       this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
       if (this.#written !== undefined) this.#written = desired;
+      this.#accepted = { state: desired, revision };
       // The node's watch may have delivered the change already, with the leader's timestamp.
       if (revision <= this.revision) return;
       const time = this.#deps.time.wallMs();
@@ -508,7 +549,11 @@ export class ServiceRegistration implements api.Registration {
     this.#changes.resolve(version);
   }
 
-  #onRegisterFailed(error: RollcallError, attempt: Attempt): void {
+  async #onRegisterFailed(
+    error: RollcallError,
+    attempt: Attempt,
+    getOptions: GetCallOptions,
+  ): Promise<void> {
     const { retry } = this.#startOptions;
     const isFirst = this.#registered === undefined;
     if (!isFirst && error.code === 'ID_IN_USE') return void this.#end('REPLACED', error);
@@ -516,7 +561,20 @@ export class ServiceRegistration implements api.Registration {
     const isRetried = isFirst
       ? retry !== undefined && isTransient(error)
       : isTransient(error) || error.code === 'DENIED';
-    if (isRetried || retry === 'always') this.#reportFailure(error, attempt);
+    if (isRetried) return this.#reportFailure(error, attempt);
+    // New fields that the cluster rejects must not keep a live instance out of the catalog.
+    const fallback =
+      this.#accepted && toHealthFallback(attempt.desired, this.#accepted.state, error);
+    if (fallback !== undefined && !isDeepStrictEqual(fallback, attempt.desired))
+      return this.#register(fallback, getOptions).then(
+        () => this.#reportFailure(error, attempt, fallback),
+        (cause: unknown) => {
+          if (this.#isEnded || this.#isClosing) return;
+          const fallbackAttempt = { ...attempt, desired: fallback };
+          return this.#onRegisterFailed(toRollcallError(cause), fallbackAttempt, getOptions);
+        },
+      );
+    if (retry === 'always') this.#reportFailure(error, attempt);
     // The cleanup runs in the background, so that the caller does not have to wait for it.
     else void this.#end('FAILED', error);
   }

@@ -36,7 +36,10 @@ interface WriteResult {
 
 /** The registration that receives the results. */
 export interface CheckSink {
-  reportCheck(check: Omit<CheckReport, 'timedOut'>, options: WriteOptions): Promise<WriteResult>;
+  reportCheck(
+    check: Omit<CheckReport, 'timedOut'>,
+    options: WriteOptions & { readonly isPeriodic: true },
+  ): Promise<WriteResult>;
   /** Changes the instance's own state to UP, if it is still STARTING. */
   markStarted(options: WriteOptions): Promise<WriteResult>;
 }
@@ -208,7 +211,7 @@ export class CheckMonitor {
       // All results are handed over at once. The registration keeps them even if a write fails.
       const writes = changes.map(async ({ check, report }) => {
         check.reportedStatus = undefined;
-        const { revision } = await sink.reportCheck(report, writeOptions);
+        const { revision } = await sink.reportCheck(report, { ...writeOptions, isPeriodic: true });
         check.reportedStatus = report.status;
         check.loggedOutput = report.output;
         return revision;
