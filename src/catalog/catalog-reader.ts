@@ -37,6 +37,11 @@ export interface ServiceState {
    */
   readonly staleMs?: number;
   /**
+   * Set if ACLs hide anything from the client. It identifies the hidden instances, because a change
+   * of an ACL changes the list without changing `lastChangeRevision`.
+   */
+  readonly hiddenKey?: string;
+  /**
    * Returns the changes after a revision, in order. Returns undefined if the revision is too old or
    * from another cluster epoch; the caller must then use the full instance list.
    */

@@ -77,10 +77,11 @@ export class InstanceCursor {
     return this.#position?.instances;
   }
 
-  isAt({ lastChangeRevision, clusterEpoch }: ServiceState): boolean {
+  isAt({ lastChangeRevision, clusterEpoch, hiddenKey }: ServiceState): boolean {
     return (
       lastChangeRevision === this.#position?.lastChangeRevision &&
-      clusterEpoch === this.#clusterEpoch
+      clusterEpoch === this.#clusterEpoch &&
+      hiddenKey === this.#position.hiddenKey
     );
   }
 
@@ -112,7 +113,8 @@ export class InstanceCursor {
     if (previous === undefined) return isRouted ? undefined : this.#resume(state);
     // A view that was reloaded after its service was deleted no longer knows that revision.
     if (state.lastChangeRevision < previous.lastChangeRevision) return undefined;
-    const missed = state.since(previous.lastChangeRevision);
+    const hasSameAcls = state.hiddenKey === previous.hiddenKey;
+    const missed = hasSameAcls ? state.since(previous.lastChangeRevision) : undefined;
     if (missed !== undefined && !isRouted && this.#routedView === undefined)
       return this.#replay(missed);
     const previousView = this.#routedView ?? registeredView(previous, this.#options.filter);

@@ -34,8 +34,9 @@ export interface ServiceSnapshot extends SnapshotHeader {
   /** The service nodes, in a snapshot of all services. */
   readonly services: readonly TreeNode[];
   /**
-   * The latest revision at which an instance or service in this snapshot was created or deleted. In
-   * a snapshot of all services, changes to service settings also count.
+   * The latest revision at which an instance or service in this snapshot was created or deleted, or
+   * an instance's node was written. In a snapshot of all services, changes to service settings also
+   * count.
    */
   readonly childrenRevision: number;
 }
@@ -69,8 +70,10 @@ export class SnapshotAssembler {
     const services: TreeNode[] = [];
     let childrenRevision = 0;
     for (const node of this.#nodes.values()) {
-      if (this.#isInstance(node.path)) instances.push(node);
-      else if (this.#isAncestorOfInstances(node.path)) {
+      if (this.#isInstance(node.path)) {
+        instances.push(node);
+        childrenRevision = Math.max(childrenRevision, node.stat.modifyRevision);
+      } else if (this.#isAncestorOfInstances(node.path)) {
         const isService = node.path !== this.#path;
         if (isService) services.push(node);
         const settingsRevision = isService ? node.stat.modifyRevision : 0;

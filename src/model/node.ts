@@ -45,7 +45,10 @@ export interface NodeStat {
   readonly createRevision: Revision;
   /** The revision of the last change to the node's data. */
   readonly modifyRevision: Revision;
-  /** The revision of the last change to the node's child list. */
+  /**
+   * The revision of the last change to the node's child list. For a service, the end of an
+   * instance's override also counts.
+   */
   readonly childrenRevision: Revision;
   /** Creation time in Unix milliseconds, by the leader's clock. */
   readonly createTime: number;

@@ -471,6 +471,13 @@ export class ApplyContext {
   }
 
   /**
+   * Records in the parent's `childrenRevision` a change that leaves no trace on the node itself.
+   */
+  touchParent(node: NodeRecord): void {
+    this.#recordChildChange(node.parent!, 'deleted');
+  }
+
+  /**
    * Updates a service node's stat as if a child was created or deleted. ZooKeeper clients cannot
    * see timed-out instances, so to them a timeout is a deletion and a re-registration is a
    * creation.

@@ -123,7 +123,10 @@ function createChangeLookup(
     if (changes === undefined) {
       const view = new ServiceView();
       view.replaceWith({ instances: previousInstances, revision: after });
-      changes = view.replaceWith({ instances, revision: lastChangeRevision });
+      // An instance's own revision goes back when its override is lifted.
+      changes = view
+        .replaceWith({ instances, revision: lastChangeRevision })
+        .map((change) => ({ ...change, revision: lastChangeRevision }));
     }
     return changes;
   };

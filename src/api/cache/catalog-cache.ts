@@ -199,6 +199,8 @@ export class CatalogCache implements CatalogReader<Principal> {
         // Beyond this, a snapshot is smaller.
         changesMax: Math.max(CATALOG_CACHE_CHANGES_MAX, state.instances.length),
       });
+      // The history is read as the member, and an event holds only the ACL of its own time.
+      if (view.getState().hiddenKey !== undefined) return state;
       return { ...state, since: (revision) => (revision === after ? missed : undefined) };
     };
     return new InstanceFeed({ view, readFirstState, retainedLists: this.retainedLists }, options);

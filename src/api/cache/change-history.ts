@@ -22,7 +22,7 @@ export interface HistoryQuery {
 
 /**
  * Returns the changes in the range, in order. Returns undefined if the history no longer has them
- * all, if there are more than `changesMax`, or if one concerns a node with an ACL.
+ * all, if there are more than `changesMax`, or if a node with an ACL may be among them.
  */
 export function readChangeHistory(
   context: CallContext,
@@ -36,12 +36,15 @@ export function readChangeHistory(
       client.observe((delivery) => {
         if (delivery.type === 'snapshot') resolve(undefined);
         if (delivery.type !== 'events' || delivery.batch.revision > until) return;
-        for (const event of delivery.batch.events)
+        for (const event of delivery.batch.events) {
           if (parentPath(event.path) === path) events.push(event);
+          // The ACLs that protected a deleted service, such as its ancestors', are no longer known.
+          else if (event.path === path && event.type === 'deleted') resolve(undefined);
+        }
         if (events.length > changesMax) resolve(undefined);
       });
       const start = asRevision(after);
-      const started = client.send({ type: 'watch', watch: 1, path, scope: 'children', start });
+      const started = client.send({ type: 'watch', watch: 1, path, scope: 'subtree', start });
       // A response follows all events up to its revision (guarantee W10).
       Promise.all([started, readAtLeast(client, until)]).then(
         () =>

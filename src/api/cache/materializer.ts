@@ -29,7 +29,7 @@ export interface DecodedSnapshot {
   readonly service: TreeNode | undefined;
   /** The nodes of all services, if the watched node is the catalog root. */
   readonly services: readonly TreeNode[];
-  /** The revision at which a child was last added or removed. */
+  /** The revision at which a child was last added, written or removed. */
   readonly childrenRevision: number;
   readonly revision: number;
 }
@@ -98,7 +98,7 @@ export class Materializer<State = unknown> implements CallSink {
   /** The revision of the last response on the watch's connection. */
   #syncedRevision = 0;
   /** The read that `sync` waits for, if any. */
-  #pendingSync: { readonly done: Promise<void>; finish(): void } | undefined;
+  #pendingSync: { readonly done: Promise<void>; finish(error?: RollcallError): void } | undefined;
   /** Listeners that are called after each batch of changes, and when the view becomes ready or fails. */
   readonly #listeners = new Set<() => void>();
 
@@ -186,9 +186,9 @@ export class Materializer<State = unknown> implements CallSink {
 
   /** Sends a read, whose response follows all events up to its revision (guarantee W10). */
   #startSync() {
-    let finish!: () => void;
-    const done = new Promise<void>((resolve) => {
-      finish = resolve;
+    let finish!: (error?: RollcallError) => void;
+    const done = new Promise<void>((resolve, reject) => {
+      finish = (error) => (error === undefined ? resolve() : reject(error));
     });
     const pendingSync = { done, finish };
     this.#pendingSync = pendingSync;
@@ -196,8 +196,8 @@ export class Materializer<State = unknown> implements CallSink {
     return pendingSync;
   }
 
-  #finishSync(): void {
-    this.#pendingSync?.finish();
+  #finishSync(error?: RollcallError): void {
+    this.#pendingSync?.finish(error);
     this.#pendingSync = undefined;
   }
 
@@ -272,7 +272,10 @@ export class Materializer<State = unknown> implements CallSink {
 
   #handleDelivery(delivery: Delivery): void {
     const rejection = getRejection(delivery);
-    if (rejection !== undefined) return this.fail(rejection.error);
+    // A rejected sync, as under overload, fails only the subscribers that are waiting for it.
+    const isSync = 'id' in delivery && delivery.id === SYNC_REQUEST.id;
+    if (rejection !== undefined)
+      return isSync ? this.#finishSync(rejection.error) : this.fail(rejection.error);
     switch (delivery.type) {
       case 'snapshot':
         return this.#addSnapshotChunk(delivery);

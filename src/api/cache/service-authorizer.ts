@@ -74,29 +74,28 @@ export class ServiceAuthorizer {
    */
   filter(state: CachedServiceState): ServiceState {
     if (!this.#access.hasAnyAcl && state.aclRevisions.size === 0) return state;
-    const instances = this.#filterInstances(state);
+    const { instances, hiddenKey } = this.#filterInstances(state);
     let hiddenUntil = instances === state.instances ? 0 : state.lastChangeRevision;
     for (const [aclId, revision] of state.aclRevisions)
       if (!this.#mayRead(aclId)) hiddenUntil = Math.max(hiddenUntil, revision);
     if (hiddenUntil === 0) return state;
     const since = (after: number) => (after < hiddenUntil ? undefined : state.since(after));
-    return { ...state, instances, since };
+    return { ...state, instances, hiddenKey, since };
   }
 
   /** Removes hidden instances. The result is memoized, because it is the response cache's key. */
-  #filterInstances(state: CachedServiceState): Instances {
+  #filterInstances(state: CachedServiceState): { instances: Instances; hiddenKey: string } {
     const { instances } = state;
     const index = getAclIndex(this.#access.aclVersion)(instances);
     index.aclIds ??= this.#findAclIds(state);
-    if (index.aclIds.size === 0) return instances;
     const hidden = new Set<Instance>();
     for (const [instance, aclId] of index.aclIds) if (!this.#mayRead(aclId)) hidden.add(instance);
-    if (hidden.size === 0) return instances;
+    if (hidden.size === 0) return { instances, hiddenKey: '' };
     const key = [...hidden].map(({ id }) => id).join('/');
     const visible =
       index.visibleByHiddenIds.get(key) ?? instances.filter((instance) => !hidden.has(instance));
     index.visibleByHiddenIds.set(key, visible);
-    return visible;
+    return { instances: visible, hiddenKey: key };
   }
 
   #findAclIds({ instances }: CachedServiceState): Map<Instance, number> {

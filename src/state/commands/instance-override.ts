@@ -81,4 +81,7 @@ function publishOverride(
   if (node === undefined) return;
   if (isBlocked && node.childCount === 0) context.delete(node, 'operator');
   else context.emit('overridden', node, 'operator');
+  // A lifted override leaves no revision on the instance. Without this, a reader of a snapshot
+  // could not tell that the service has changed.
+  if (context.state.overrides.get(node.path) === undefined) context.touchParent(node);
 }

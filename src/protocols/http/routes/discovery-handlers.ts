@@ -1,4 +1,5 @@
 /** REST handlers that discover the instances of a service: list, long poll and pick. */
+import { createHash } from 'node:crypto';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import { matchesFilter, toFilterKey } from '../../../catalog/instance-filter.js';
 import { endpointsForKey, getEffectiveInstances } from '../../../catalog/routing.js';
@@ -82,7 +83,15 @@ async function sendInstanceList(
   { serviceState, filter, hasWaited }: Listing,
 ): Promise<Response> {
   const { revision, lastChangeRevision, clusterEpoch, staleMs = getStaleAgeMs?.() } = serviceState;
-  const etag = `"${clusterEpoch}:${lastChangeRevision}"`;
+  // A change of an ACL changes the list without a revision, so the ETag covers what is visible.
+  const visibleIds = serviceState.hiddenKey
+    ? serviceState.instances.map(({ id }) => id).join('/')
+    : undefined;
+  const suffix =
+    visibleIds === undefined
+      ? ''
+      : `:${createHash('sha256').update(visibleIds).digest('base64url')}`;
+  const etag = `"${clusterEpoch}:${lastChangeRevision}${suffix}"`;
   const headers = { etag, 'cache-control': 'no-cache', ...getAgeHeader(staleMs) };
   if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
   const encodedInstances = await bodies.get(serviceState.instances, toFilterKey(filter), () => {

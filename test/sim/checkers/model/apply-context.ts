@@ -131,7 +131,7 @@ export class ModelApplyContext {
 
   /** Transfers a node to a placeholder session, as a listed suspect. */
   transferToPlaceholder(node: TreeNode, data: Uint8Array, owner: number): void {
-    this.#touchParent(node);
+    this.touchParent(node);
     this.#writeAndEmit(
       'changed',
       this.#nextVersion(node, data, { owner: asSessionId(owner) }),
@@ -141,7 +141,7 @@ export class ModelApplyContext {
 
   takeOver(node: TreeNode, data: Uint8Array, owner: number): NodeStat {
     const isReclaimed = this.#suspects.get(node.path)?.source === 'session';
-    if (isReclaimed) this.#touchParent(node, 1);
+    if (isReclaimed) this.touchParent(node, 1);
     const kind = owner === 0 ? 'persistent' : 'ephemeral';
     const claim = { kind, owner: asSessionId(owner), incarnation: asRevision(this.at.revision) };
     const updated = this.#nextVersion(node, data, claim as Partial<NodeStat>);
@@ -230,7 +230,7 @@ export class ModelApplyContext {
    * Updates the parent's stat as if a child had been added or removed, because ZooKeeper clients do
    * not see suspects.
    */
-  #touchParent({ path }: TreeNode, created: 0 | 1 = 0): void {
+  touchParent({ path }: TreeNode, created: 0 | 1 = 0): void {
     const parent = this.get(parentPath(path)!)!;
     const createCount = parent.stat.createCount + created;
     const stat = { ...parent.stat, childrenRevision: asRevision(this.at.revision), createCount };

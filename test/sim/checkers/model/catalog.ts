@@ -199,6 +199,7 @@ function applyOverrideToInstance(
   if (node === undefined) return { type: 'done' };
   if (shouldDeregister && node.stat.childCount === 0) deregisterByOverride(node, work);
   else work.emitOverrideEvent(node);
+  if (!work.state.overrides.has(path)) work.touchParent(node);
   return { type: 'done' };
 }
 
