@@ -26,7 +26,7 @@ reached: a service is empty only if the cluster confirmed it. --exec runs after 
 file has changed. If it fails, it is reported and retried until it succeeds, with a backoff of 1 s, 2 s, 4 s, up to a minute.
 
 Exit codes: with --once, 0 if all files were written and --exec succeeded, 1 on failure. Otherwise the command
-runs until a signal stops it (143 after SIGTERM).`;
+runs until a signal stops it (143 after SIGTERM). It exits with 3 if no member responds at the start.`;
 
 interface RenderFlags {
   readonly exec?: string;

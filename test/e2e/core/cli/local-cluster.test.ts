@@ -185,13 +185,20 @@ test('`dev` names a port that is in use and suggests a free --base-port', async 
   expect(existsSync(join(dir, '.rollcall'))).toBe(false);
 });
 
-test.each(['dev', 'demo'])(
+test.each(['dev', 'dev --demo'])(
   '`%s` exits with an error when the data directory cannot be created',
   async (command) => {
     const dir = createTempDir();
     const base = String(await freeBasePort());
     const data = '/proc/rollcall/data';
-    const { code, err } = await start(dir, command, '--base-port', base, '--data-dir', data).ended;
+    const { code, err } = await start(
+      dir,
+      ...command.split(' '),
+      '--base-port',
+      base,
+      '--data-dir',
+      data,
+    ).ended;
     expect(code).toBe(1);
     expect(err).toContain(data);
     expect(err).toContain('--data-dir');

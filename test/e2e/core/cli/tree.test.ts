@@ -357,7 +357,7 @@ describe('copying a subtree into itself', () => {
       });
     }
     const command = `'${process.execPath}' '${MAIN}' --endpoints ${cluster.endpoints}`;
-    const pipe = `${command} export /self | ${command} import - --to /self/copy`;
+    const pipe = `${command} tree export /self | ${command} tree import - --to /self/copy`;
     const copied = execFileSync('sh', ['-c', pipe], {
       encoding: 'utf8',
       stdio: 'pipe',
