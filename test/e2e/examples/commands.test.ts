@@ -200,7 +200,7 @@ test('the operations guides show the status, events, diagnosis and metrics', TIM
     // The findings of `doctor` depend on this machine, so only its summary is required.
     const script = findShellBlock(`docs/operations/${page}.md`, marker).replace(
       /^rollcall doctor[^#\n]*/m,
-      '{ $& || true; } | tee /dev/stderr | grep r1 ',
+      '{ $& || true; } | tee /dev/stderr | grep diagnosed ',
     );
     await shell.run('operator', script);
   }
