@@ -27,7 +27,7 @@ import type { ClientConnection } from './connection.js';
 const SCANNED_WATCHES_MAX = 1_000;
 const ADDRESS_PREFIX = 'ip:';
 
-/** A client that is served from shared views. See `Service.trackCaller`. */
+/** A client that is served from shared views. See `MemberApi.trackCaller`. */
 export interface TrackedCaller {
   readonly principal: Pick<AttachOptions, 'identities' | 'namespace'>;
   getStatus(): CallerStatus;

@@ -30,7 +30,7 @@ export interface ServiceUpdate extends InstanceList {
   readonly time: number;
 }
 
-/** How long the first list may take before the user is told why nothing happens. */
+/** How long the first list may take before the user is notified of the delay. */
 const FIRST_LIST_NOTE_MS = 3_000;
 const RESYNC: ServiceEvent = { type: 'snapshot', resync: true };
 

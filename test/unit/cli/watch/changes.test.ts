@@ -126,7 +126,7 @@ it('the partial lists of a member that starts empty and catches up are not emitt
   expect(await take()).toEqual(['snapshot 2 [ab]']);
 });
 
-it('the user is told if the read that confirms the first list hangs', async () => {
+it('the user is notified if the read that confirms the first list hangs', async () => {
   using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   await setUp().receive(snapshot(5, []));
   await vi.advanceTimersByTimeAsync(3_000);
