@@ -277,6 +277,7 @@ const MAY_COMPARE_UP = [
   'catalog/suspect-selection.ts',
   'codec/instance.ts',
   'state/commands/suspect-instances.ts',
+  'client/registration/desired-state.ts',
   'client/registration/registration-manager.ts',
   'health/local/check-monitor.ts',
   'integrations/servers/served-app.ts',
