@@ -20,6 +20,8 @@ import { until } from '../../support/fault-injection/drill.js';
 import { faultyMemberLaunch } from '../../support/fault-injection/strace.js';
 import { LiveInstances } from '../../support/load/live-instances.js';
 
+const HALF_AN_HOUR_MS = 1_800_000;
+
 let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
 
@@ -159,7 +161,7 @@ test('A12: a member that fails halfway through applying a write exits and applie
   await expectNoWritesLost(fixture);
 });
 
-test("D1: jumps of the leader's wall clock cause no expiry or election, and timestamps never decrease", async () => {
+test("D1: jumps of the leader's wall clock cause no expiry or election, and timestamps neither decrease nor jump", async () => {
   const { name } = await restartWithFault('clock', 'follower');
   await makeLeader(name);
   const term = await readMetric(cluster.member(name), 'rollcall_raft_term');
@@ -168,6 +170,10 @@ test("D1: jumps of the leader's wall clock cause no expiry or election, and time
   await until(() => catalog.registered === 3, 'all are registered');
   const fixture = await startLoadOn(cluster, { parent: '/clock' });
   cluster.signal(name, 'SIGURG');
+  const endpoint = cluster.member(name).clientAddress;
+  const getClockLeadMs = async () => (await fixture.client.status({ endpoint })).time - Date.now();
+  await until(async () => (await getClockLeadMs()) > HALF_AN_HOUR_MS, 'the clock is ahead');
+  await until(async () => (await getClockLeadMs()) < -HALF_AN_HOUR_MS, 'the clock is behind');
   await waitForWrites(fixture.load, 500);
   expect(await readMetric(cluster.member(name), 'rollcall_raft_term')).toBe(term);
   expect(catalog.leaves).toEqual([]);
@@ -176,7 +182,8 @@ test("D1: jumps of the leader's wall clock cause no expiry or election, and time
   const stats = nodes.map(({ stat }) => stat).sort((a, b) => a.createRevision - b.createRevision);
   const timestamps = stats.map(({ createTime }) => Number(createTime));
   expect(timestamps).toEqual([...timestamps].sort((a, b) => a - b));
-  expect(timestamps.at(-1)! - timestamps[0]!).toBeGreaterThan(1_800_000);
+  // While its clock is far ahead, the leader uses that of its peers (guarantee P9).
+  expect(timestamps.at(-1)! - timestamps[0]!).toBeLessThan(HALF_AN_HOUR_MS);
   await expectNoWritesLost(fixture);
   await heal(name);
 });
