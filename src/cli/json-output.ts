@@ -39,8 +39,8 @@ export function toInstanceJson(instance: api.Instance) {
   return { ...json, ...(suspect && { suspect }), ...toHealthJson(instance) };
 }
 
-/** Converts an instance's checks and maintenance mode. Each is omitted if the instance has none. */
-function toHealthJson({ checks, maintenance }: api.Instance) {
+/** Converts an instance's checks, maintenance mode and annotations, where it has any. */
+function toHealthJson({ checks, maintenance, annotations }: api.Instance) {
   const toCheckJson = (check: api.HealthCheck) => ({
     ...pick(check, 'id', 'kind', 'status', 'output'),
     timedOut: check.timedOut === true,
@@ -49,6 +49,7 @@ function toHealthJson({ checks, maintenance }: api.Instance) {
   return {
     ...(checks && { checks: checks.map(toCheckJson) }),
     ...(maintenance && { maintenance }),
+    ...(annotations && { annotations }),
   };
 }
 

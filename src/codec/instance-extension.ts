@@ -1,4 +1,5 @@
 /** Codecs and validation for instance extensions, in commands and in checkpoint rows. */
+import { type InstanceAnnotations, toAnnotations } from '../model/annotations.js';
 import {
   CHECK_KINDS,
   CHECK_STATUSES,
@@ -159,11 +160,27 @@ export const HEALTH_SPEC: Field<HealthSpec | undefined> = {
   validate: (spec) => spec && validateExtensionSpec(spec),
 };
 
+type Annotation = { readonly name: string; readonly value: string };
+const ANNOTATION_LIST = listOf(
+  structCodec<Annotation>({ name: TEXT, value: text(Number.MAX_SAFE_INTEGER) }),
+);
+const ANNOTATIONS: Field<InstanceAnnotations | undefined> = {
+  write: (writer, annotations = {}) => {
+    const list = Object.entries(annotations).map(([name, value]) => ({ name, value }));
+    ANNOTATION_LIST.write(writer, list);
+  },
+  read: (reader) =>
+    toAnnotations(
+      Object.fromEntries(ANNOTATION_LIST.read(reader).map(({ name, value }) => [name, value])),
+    ),
+};
+
 /** An extension with each check's data in one place, so that the order of a map cannot matter. */
 interface StoredExtension {
   readonly revision: Revision;
   readonly checks: readonly StoredCheck[];
   readonly maintenance: readonly Maintenance[];
+  readonly annotations?: InstanceAnnotations | undefined;
   readonly protocolData: ProtocolData | undefined;
   readonly owner: InstanceOwner | undefined;
 }
@@ -186,6 +203,7 @@ const STORED_EXTENSION = structCodec<StoredExtension>({
     CHECKS_PER_INSTANCE_MAX,
   ),
   maintenance: listOf(structCodec<Maintenance>({ scope: oneOf('instance', 'host'), reason: TEXT })),
+  annotations: ANNOTATIONS,
   protocolData: PROTOCOL_DATA,
   owner: optional(structCodec<InstanceOwner>({ host: HOST, identities: IDENTITIES })),
 });
@@ -200,12 +218,16 @@ export const EXTENSION: Field<InstanceExtension> = {
     STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
   },
   read: (reader) => {
-    const { revision, checks, maintenance, protocolData, owner } = STORED_EXTENSION.read(reader);
+    const { checks, annotations, protocolData, owner, ...health } = STORED_EXTENSION.read(reader);
     const definitions = new Map<string, CheckDefinition>();
     for (const { check, definition } of checks)
       if (definition) definitions.set(check.id, definition);
     return {
-      health: { checks: checks.map(({ check }) => check), maintenance, revision },
+      health: {
+        ...health,
+        checks: checks.map(({ check }) => check),
+        ...(annotations && { annotations }),
+      },
       definitions,
       writes: new Map(checks.map(({ check, lastWrite }) => [check.id, lastWrite])),
       ...(protocolData && { protocolData }),

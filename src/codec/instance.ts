@@ -211,6 +211,7 @@ export function buildInstance(
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
   if (health?.maintenance.length) instance.maintenance = health.maintenance;
+  if (health?.annotations) instance.annotations = health.annotations;
   if (extension && !isClientExtension(extension)) {
     instance.extension = extension;
     instance.nodeRevision = stat.modifyRevision;

@@ -163,6 +163,11 @@ export interface Instance {
   readonly checks: readonly HealthCheck[];
   /** Not empty while the instance is in maintenance mode, which makes it DOWN. */
   readonly maintenance: readonly Maintenance[];
+  /**
+   * What the cluster has decided about the instance. No client can set these:
+   * - failOpen: "true" while the instance is served in spite of its critical checks.
+   */
+  readonly annotations: Readonly<Record<string, string>>;
 }
 
 /** The result of a health check that an instance's owner runs itself. */

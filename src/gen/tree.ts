@@ -521,8 +521,10 @@ export interface Maintenance {
 export interface InstanceHealth {
   readonly checks: readonly HealthCheck[];
   readonly maintenance: readonly Maintenance[];
-  /** Revision of the latest change to the checks or the maintenance mode. */
+  /** Revision of the latest change to the other fields. */
   readonly revision: number;
+  /** See `Instance.annotations`. */
+  readonly annotations: Readonly<Record<string, string>>;
 }
 
 export interface WatchResponse {

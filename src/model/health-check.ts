@@ -2,6 +2,7 @@
  * Named health checks, as in Consul. An instance has a list of checks, and its health is the worst
  * of their statuses. Checks are replicated beside the instance's node, not in its JSON.
  */
+import type { InstanceAnnotations } from './annotations.js';
 import type { Revision } from './id-types.js';
 
 /** The status of a check. `warning` still receives traffic; `critical` makes an instance DOWN. */
@@ -55,7 +56,8 @@ export interface InstanceHealth {
   readonly checks: readonly HealthCheck[];
   /** At most one entry for each scope. */
   readonly maintenance: readonly Maintenance[];
-  /** The revision of the latest change to the checks or the maintenance mode. */
+  readonly annotations?: InstanceAnnotations | undefined;
+  /** The revision of the latest change to the other fields. */
   readonly revision: Revision;
 }
 
@@ -120,7 +122,7 @@ export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): Che
   return checks.some(({ status }) => status === 'warning') ? 'warning' : 'passing';
 }
 
-/** Upper bound on the encoded size of a check or a maintenance entry, excluding its free text. */
+/** Upper bound on the encoded size of an entry of the health, excluding its free text. */
 const ENTRY_OVERHEAD_BYTES = 96;
 export const UTF8_BYTES_PER_CHAR_MAX = 3;
 
@@ -131,6 +133,8 @@ export function estimateHealthBytes(health: InstanceHealth | undefined): number 
   let characters = 0;
   for (const { id, output } of checks) characters += id.length + output.length;
   for (const { reason } of maintenance) characters += reason.length;
-  const entries = checks.length + maintenance.length;
+  const annotations = Object.values(health.annotations ?? {});
+  for (const value of annotations) characters += value.length;
+  const entries = checks.length + maintenance.length + annotations.length;
   return ENTRY_OVERHEAD_BYTES * entries + UTF8_BYTES_PER_CHAR_MAX * characters;
 }

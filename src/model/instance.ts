@@ -3,6 +3,7 @@
  * with the fields of Curator's x-discovery ServiceInstance plus Rollcall's own fields
  * (`codec/instance.ts`).
  */
+import type { InstanceAnnotations } from './annotations.js';
 import type { HealthCheck, Maintenance } from './health-check.js';
 import type { Revision } from './id-types.js';
 import type { InstanceExtension } from './instance-extension.js';
@@ -119,6 +120,8 @@ export interface Instance extends InstanceSpec {
   readonly checks?: readonly HealthCheck[];
   /** Set while the instance is in maintenance mode, which makes it DOWN. */
   readonly maintenance?: readonly Maintenance[];
+  /** What the cluster has decided about the instance. Absent if there is nothing. */
+  readonly annotations?: InstanceAnnotations;
   /**
    * Set only for the protocol adapters of a member or an agent. An agent has only the health and
    * the protocol data.

@@ -5,6 +5,7 @@
  */
 import type * as wire from '../gen/index.js';
 import { NO_CALLS } from '../lib/latency-histogram.js';
+import { toAnnotations } from '../model/annotations.js';
 import { type SplitReport, sumCallResults } from '../model/call-stats.js';
 import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
 import {
@@ -121,7 +122,9 @@ export function fromInstanceMetadata({
 }
 
 function toExtension(message: wire.InstanceHealth, data?: wire.ProtocolData): InstanceExtension {
+  const annotations = toAnnotations(message.annotations);
   const health = {
+    ...(annotations && { annotations }),
     checks: message.checks.map(fromCheckMessage),
     maintenance: message.maintenance.map(fromMaintenanceMessage),
     revision: asRevision(message.revision),
@@ -242,6 +245,7 @@ export function toFilterMessage(
 
 export function fromInstanceMessage(message: wire.Instance): Instance {
   const { override, checks, maintenance } = message;
+  const annotations = toAnnotations(message.annotations);
   return {
     service: message.service,
     id: message.id,
@@ -264,6 +268,7 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     ...(override !== undefined && { override: fromOverrideMessage(override) }),
     ...(checks.length > 0 && { checks: checks.map(fromCheckMessage) }),
     ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
+    ...(annotations && { annotations }),
     ...(message.suspect && { suspect: true as const }),
   };
 }

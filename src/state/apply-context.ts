@@ -8,11 +8,17 @@ import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../codec/aut
 import { isInServicesTree } from '../codec/instance.js';
 import type { MutableNodeStat } from '../codec/node-row.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import {
+  type AnnotationName,
+  type InstanceAnnotations,
+  withAnnotation,
+} from '../model/annotations.js';
 import { type AuditAction, type ChangeAuthor, NO_AUTHOR } from '../model/audit-records.js';
 import type { AdvanceCounters, Envelope } from '../model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../model/command-outcome.js';
 import type { RejectionCode } from '../model/errors.js';
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
+import { EMPTY_EXTENSION } from '../model/extension-changes.js';
 import {
   asRevision,
   NO_INDEX,
@@ -449,6 +455,35 @@ export class ApplyContext {
     if (previous === extension) return;
     extensions.set(path, extension);
     this.#undo?.push(() => extensions.set(path, previous));
+  }
+
+  /**
+   * Sets an annotation of an instance, or removes it if `value` is undefined. If this entry already
+   * has an event for the instance, that event is amended, so that no watcher sees the instance
+   * without the annotation. It must not be called in a transaction.
+   */
+  annotate<Name extends AnnotationName>(
+    node: NodeRecord,
+    name: Name,
+    value: InstanceAnnotations[Name] | undefined,
+  ): void {
+    const { revision, state } = this;
+    const previous = state.extensions.get(node.path) ?? EMPTY_EXTENSION;
+    const { annotations: previousAnnotations, ...health } = previous.health;
+    if (previousAnnotations?.[name] === value) return;
+    const annotations = withAnnotation(previousAnnotations, name, value);
+    const extension = {
+      ...previous,
+      health: { ...health, revision, ...(annotations && { annotations }) },
+    };
+    this.setExtension(node, extension);
+    const event =
+      node.lastEventRevision === revision
+        ? this.#events?.findLast(({ path }) => path === node.path)
+        : undefined;
+    if (event === undefined) return this.emit('healthChanged', node, 'client');
+    this.dataBytes += getExtensionBytes(extension);
+    this.#events![event.ordinal] = new NodeEvent(event, node, event, { ...event, extension });
   }
 
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {

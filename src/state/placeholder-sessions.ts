@@ -51,7 +51,8 @@ export interface PlaceholderOptions extends PlaceholderSpec {
   readonly cause: Cause;
 }
 
-export function endAllSessions(state: TreeState, context: EntryContext): void {
+/** Ends the sessions of a restored state. Returns the context that holds the changes. */
+export function endAllSessions(state: TreeState, context: EntryContext): ApplyContext {
   const applyContext = new ApplyContext(state, INTERNAL_ENVELOPE, context);
   // A managed instance outlives the restore, so it must not stay marked as a served suspect.
   for (const { row } of [...state.suspects.records()].sort((a, b) =>
@@ -71,6 +72,7 @@ export function endAllSessions(state: TreeState, context: EntryContext): void {
       { id: session.id, placeholderKind: 'restore', cause: 'restore', getRetainedData },
       applyContext,
     );
+  return applyContext;
 }
 
 /**

@@ -30,6 +30,7 @@ import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-type
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
+import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
 import { applyBody, authorizeCommand } from './commands/apply.js';
 import { checkRegistration } from './commands/instance-registration.js';
@@ -198,7 +199,7 @@ export class Tree extends TreeView {
    */
   applyRestore(context: EntryContext): void {
     this.advance(context.revision);
-    endAllSessions(this.state, context);
+    updateAnnotations(endAllSessions(this.state, context));
     this.state.tracker.flush();
   }
 
@@ -243,6 +244,7 @@ export class Tree extends TreeView {
         ? applyFirstRegistration(body.registration, bodyHash, applyContext)
         : undefined;
     if (body.kind !== 'updateSuspect') endObsoleteSuspects(applyContext);
+    updateAnnotations(applyContext);
     applyContext.recordDepartures();
     applyContext.recordValueHistory();
     storeOutcome(applyContext, bodyHash, outcome);

@@ -1,6 +1,7 @@
-/** Parses an instance's health checks and maintenance mode from a line of the disk cache. */
+/** Parses an instance's checks, maintenance mode and annotations from a line of the disk cache. */
 import { parseCheck } from '../../catalog/reported-checks.js';
 import type { JsonObject } from '../../codec/untrusted-json.js';
+import { toAnnotations } from '../../model/annotations.js';
 import { RollcallError } from '../../model/errors.js';
 import type { HealthCheck, Maintenance } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
@@ -9,10 +10,17 @@ import type { Instance } from '../../model/instance.js';
  * A malformed entry is skipped. That cannot send traffic to a failing instance, because the line
  * also holds the state that its health implied.
  */
-export function parseCachedHealth(metadata: JsonObject): Pick<Instance, 'checks' | 'maintenance'> {
+export function parseCachedHealth(
+  metadata: JsonObject,
+): Pick<Instance, 'checks' | 'maintenance' | 'annotations'> {
   const checks = toObjects(metadata.checks).flatMap(parseCachedCheck);
   const maintenance = toObjects(metadata.maintenance).flatMap(parseMaintenance);
-  return { ...(checks.length > 0 && { checks }), ...(maintenance.length > 0 && { maintenance }) };
+  const annotations = toAnnotations(metadata.annotations ?? {});
+  return {
+    ...(checks.length > 0 && { checks }),
+    ...(maintenance.length > 0 && { maintenance }),
+    ...(annotations && { annotations }),
+  };
 }
 
 function toObjects(value: unknown): JsonObject[] {

@@ -492,8 +492,8 @@ function parseSettings(value: unknown): api.ServiceSettingsView | undefined {
  */
 function encodeLine(instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
-  const { suspect, restored, checks, maintenance, nodeRevision, extension } = instance;
-  const health = { suspect, restored, checks, maintenance };
+  const { suspect, restored, checks, maintenance, annotations, nodeRevision, extension } = instance;
+  const health = { suspect, restored, checks, maintenance, annotations };
   const adapterFields = { nodeRevision, protocolData: extension?.protocolData };
   const override = instance.override && encodeOverride(instance.override);
   const nodeMetadata = { id, sequence, revision, createRevision, ordinal, incarnation, override };
@@ -540,8 +540,11 @@ function parseInstanceMetadata(metadata: JsonObject, { revision }: Instance): Pa
     ...(suspect === true && { suspect, ...(restored === true && { restored }) }),
   };
   if (!isCount(nodeRevision)) return fields;
-  const { checks = [], maintenance = [] } = fields;
-  const extension = toAdapterExtension({ checks, maintenance, revision }, protocolData ?? {});
+  const { checks = [], maintenance = [], annotations } = fields;
+  const extension = toAdapterExtension(
+    { checks, maintenance, ...(annotations && { annotations }), revision },
+    protocolData ?? {},
+  );
   return { ...fields, extension, nodeRevision: asRevision(nodeRevision) };
 }
 

@@ -15,6 +15,7 @@ const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {
   override: null,
   suspect: false,
   maintenance: [],
+  annotations: {},
 };
 let instanceFieldNames: readonly (keyof Instance)[] | undefined;
 

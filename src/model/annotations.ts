@@ -1,0 +1,31 @@
+/**
+ * Annotations: what the cluster has decided about an instance. The state machine derives them
+ * (`state/annotations/`), and every caller receives them with the instance. No client can set one.
+ */
+
+/** The annotations of an instance. Every value is a string, and an absent one does not apply. */
+export type InstanceAnnotations = {
+  /**
+   * Set while the service fails open and the instance is served in spite of its critical checks.
+   * It then counts as a suspect.
+   */
+  readonly failOpen?: 'true';
+};
+
+export type AnnotationName = keyof InstanceAnnotations;
+
+/** Returns a copy with one annotation set or removed, in name order. Undefined stands for none. */
+export function withAnnotation<Name extends AnnotationName>(
+  annotations: InstanceAnnotations | undefined,
+  name: Name,
+  value: InstanceAnnotations[Name] | undefined,
+): InstanceAnnotations | undefined {
+  return toAnnotations({ ...annotations, [name]: value });
+}
+
+/** Returns the string values of a map, in name order, or undefined if it has none. */
+export function toAnnotations(map: object): InstanceAnnotations | undefined {
+  const entries = Object.entries(map).filter(([, value]) => typeof value === 'string');
+  if (entries.length === 0) return undefined;
+  return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
+}

@@ -1,0 +1,14 @@
+/**
+ * Derives the annotations of instances (`model/annotations.ts`) at the end of every log entry. The
+ * rules read the entry's events instead of its command, because plain node writes can register
+ * instances too. A registration replaces the annotations, so each rule restores its own.
+ */
+import type { ApplyContext } from '../apply-context.js';
+
+/** The rules in order. Each sees the annotations and the events of those before it. */
+const RULES: readonly ((context: ApplyContext) => void)[] = [];
+
+export function updateAnnotations(context: ApplyContext): void {
+  if (context.events.length === 0) return;
+  for (const rule of RULES) rule(context);
+}
