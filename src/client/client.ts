@@ -69,6 +69,8 @@ export interface ClientDeps {
   readonly random: Random;
   readonly entropy: Entropy;
   readonly machine: HostNetwork;
+  /** The timers of periodic health checks. Default: the global ones. */
+  readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
 }
 
 /** The dependencies, configuration and shared connections that all parts of the client use. */

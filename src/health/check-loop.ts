@@ -6,6 +6,17 @@ import type { CheckResult } from '../model/health-check.js';
 /** The real `setImmediate`, captured before a test can install fake timers. */
 const { setImmediate } = globalThis;
 
+/** The timers of checks. Unlike `systemTime`, the default follows an application's fake timers. */
+export type CheckTimers = Pick<Time, 'after' | 'defer'>;
+
+export const CHECK_TIMERS: CheckTimers = {
+  after: (ms, callback) => {
+    const timer = setTimeout(callback, ms).unref();
+    return () => clearTimeout(timer);
+  },
+  defer: (callback) => void setImmediate(callback),
+};
+
 /**
  * One run of a check. It must settle as soon as `signal` aborts. Otherwise it rejects only if it
  * has no result, because this process lacks a resource such as file descriptors.
@@ -17,6 +28,7 @@ export async function runCheck(
   check: Check,
   timeoutMs: number,
   stopSignal: AbortSignal,
+  timers = CHECK_TIMERS,
 ): Promise<CheckResult> {
   stopSignal.throwIfAborted();
   const controller = new AbortController();
@@ -24,7 +36,7 @@ export async function runCheck(
   const abortOnTimeout = (): void => controller.abort(new Error(output));
   // Node.js runs timers before it reads sockets. After a pause of this process, the response may
   // already be buffered, so defer the timeout.
-  const timer = setTimeout(() => setImmediate(abortOnTimeout), timeoutMs).unref();
+  const cancelTimeout = timers.after(timeoutMs, () => timers.defer(abortOnTimeout));
   const abortOnStop = (): void => controller.abort();
   stopSignal.addEventListener('abort', abortOnStop, { once: true });
   try {
@@ -35,7 +47,7 @@ export async function runCheck(
     if (stopSignal.aborted || !controller.signal.aborted) throw error;
     return { status: 'critical', output, timedOut: true };
   } finally {
-    clearTimeout(timer);
+    cancelTimeout();
     stopSignal.removeEventListener('abort', abortOnStop);
   }
 }

@@ -1,5 +1,5 @@
 /** Runs the periodic health checks of a registration until the registration ends. */
-import { CheckMonitor } from '../../health/local/check-monitor.js';
+import { CheckMonitor, type CheckMonitorOptions } from '../../health/local/check-monitor.js';
 import { validatePeriodicChecks } from '../../health/local/check-options.js';
 import { isWildcard } from '../../lib/net/address.js';
 import type * as api from '../types.js';
@@ -16,10 +16,12 @@ type StartChecks = (
 export function preparePeriodicChecks(
   checks: readonly api.PeriodicCheck[],
   otherChecks: readonly api.CheckUpdate[],
+  deps: Pick<CheckMonitorOptions, 'random' | 'timers'>,
 ): StartChecks {
   validatePeriodicChecks(checks, otherChecks);
   return (registration, { boundAddress, boundPort }, { advertise, log }) => {
     const monitor = new CheckMonitor({
+      ...deps,
       checks,
       getEndpoint: () => {
         const { instance } = registration;

@@ -43,6 +43,7 @@ export interface RegistrationsDeps {
   readonly time: Time;
   readonly random: Random;
   readonly machine: HostNetwork;
+  readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
   readonly log: api.ClientLogger;
   readonly zone: string | undefined;
   readonly clientState: ObservableValue<api.ClientState>;
@@ -99,7 +100,7 @@ export class Registrations {
     const canRunChecks = periodic.length === 0 || this.#resumableSession === undefined;
     check('checks', canRunChecks, 'results, not periodic checks, in a client with a sessionStore');
     const startChecks =
-      periodic.length > 0 ? await loadPeriodicChecks(periodic, checks) : undefined;
+      periodic.length > 0 ? await loadPeriodicChecks(periodic, checks, this.#deps) : undefined;
     const { timeoutMs } = options;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
@@ -293,9 +294,10 @@ function checkTimeouts(options: PruneResumedOptions): void {
 async function loadPeriodicChecks(
   checks: readonly api.PeriodicCheck[],
   otherChecks: readonly api.CheckUpdate[],
+  { random, checkTimers }: RegistrationsDeps,
 ) {
   const { preparePeriodicChecks } = await import('./periodic-checks.js');
-  return preparePeriodicChecks(checks, otherChecks);
+  return preparePeriodicChecks(checks, otherChecks, { random, timers: checkTimers });
 }
 
 /**

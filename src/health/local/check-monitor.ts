@@ -5,12 +5,19 @@
  */
 import { setMaxListeners } from 'node:events';
 import { inspect } from 'node:util';
-import type { Random, Time } from '../../lib/environment.js';
+import type { Random } from '../../lib/environment.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import type { CheckKind, CheckReport, CheckResult, CheckStatus } from '../../model/health-check.js';
 import type { CheckFunction, PeriodicCheck } from '../../model/periodic-check.js';
-import { abandonOnAbort, type Check, runCheck, runPeriodically } from '../check-loop.js';
+import {
+  abandonOnAbort,
+  CHECK_TIMERS,
+  type Check,
+  type CheckTimers,
+  runCheck,
+  runPeriodically,
+} from '../check-loop.js';
 import { CHECK_STARTING_INTERVAL_MS } from '../limits.js';
 import { type InstanceEndpoint, parseProbeUrl } from '../probe-target.js';
 import { createResult } from '../probes/probe-policy.js';
@@ -55,6 +62,7 @@ export interface CheckMonitorOptions {
   /** Called with the error of each failed run of a check function. */
   readonly onFunctionError?: (error: unknown) => void;
   readonly random?: Random;
+  readonly timers?: CheckTimers | undefined;
 }
 
 interface MonitoredCheck {
@@ -74,14 +82,6 @@ interface MonitoredCheck {
   loggedOutput?: string;
   couldRun: boolean;
 }
-
-/** Unlike those of `systemTime`, these timers follow the fake timers of an application's test. */
-const TIMERS: Pick<Time, 'after'> = {
-  after: (ms, callback) => {
-    const timer = setTimeout(callback, ms).unref();
-    return () => clearTimeout(timer);
-  },
-};
 
 export class CheckMonitor {
   readonly #options: CheckMonitorOptions;
@@ -139,7 +139,8 @@ export class CheckMonitor {
   }
 
   #startLoop(check: MonitoredCheck): Promise<void> {
-    const schedule = { time: TIMERS, getIntervalMs: () => this.#getIntervalMs(check) };
+    const { timers = CHECK_TIMERS } = this.#options;
+    const schedule = { time: timers, getIntervalMs: () => this.#getIntervalMs(check) };
     return new Promise((resolve) => {
       const run = () => this.#run(check).then(resolve);
       void runPeriodically(run, schedule, this.#stopController.signal).then(resolve);
@@ -157,10 +158,13 @@ export class CheckMonitor {
   async #run(check: MonitoredCheck): Promise<void> {
     const { signal } = this.#stopController;
     const { id, timeoutMs = TIMEOUT_MS_DEFAULT } = check.options;
-    const result = await runCheck(check.run, timeoutMs, signal).catch(({ message }: Error) => {
-      if (check.couldRun && !signal.aborted)
-        this.#options.log('warn', `cannot run check ${id}: ${message}`);
-    });
+    const { timers } = this.#options;
+    const result = await runCheck(check.run, timeoutMs, signal, timers).catch(
+      ({ message }: Error) => {
+        if (check.couldRun && !signal.aborted)
+          this.#options.log('warn', `cannot run check ${id}: ${message}`);
+      },
+    );
     check.couldRun = result !== undefined;
     if (result === undefined || signal.aborted) return;
     const previousState = this.state;

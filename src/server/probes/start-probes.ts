@@ -1,12 +1,15 @@
 /** Connects a probe runner to a member's state, network and API. */
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { ManagedInstances } from '../../api/managed-instances.js';
-import type { MemberTask, MemberTaskContext } from '../../api/protocol-adapter.js';
+import type { MemberTaskContext } from '../../api/protocol-adapter.js';
 import { CheckAllowlist } from '../../health/allowlist.js';
 import { runCheck } from '../../health/check-loop.js';
 import { createProbe } from '../../health/probes/probe.js';
+import type { ProbePolicy } from '../../health/probes/probe-policy.js';
+import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
+import type { CheckResult, Probe } from '../../model/health-check.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
@@ -14,9 +17,20 @@ import type { MemberApi } from '../member-api.js';
 import { createDnsLookup, createMemberPolicy } from './member-policy.js';
 import { type ProbedInstance, ProbeRunner, type ProbeRunnerDeps } from './probe-runner.js';
 
-export const startProbes: MemberTask = (context) => {
+/** Sends one probe from this member. Rejects if it has no result, or if `signal` aborts. */
+export type SendProbe = (
+  probe: Probe,
+  policy: ProbePolicy,
+  signal: AbortSignal,
+) => Promise<CheckResult>;
+
+const sendOverNetwork: SendProbe = ({ target, timeoutMs }, policy, signal) =>
+  runCheck(createProbe(target, policy), timeoutMs, signal);
+
+/** The member task that runs the probes of managed instances. */
+export function startProbes(context: MemberTaskContext, sendProbe = sendOverNetwork): Cancel {
   const { time } = context;
-  const runner = new ProbeRunner(createRunnerDeps(context));
+  const runner = new ProbeRunner(createRunnerDeps(context, sendProbe));
   const onFault = createFaultHandler(context.logger, 'failed to update the health checks');
   let isStopped = false;
   // The member's API must not be called while it applies an entry.
@@ -43,7 +57,7 @@ export const startProbes: MemberTask = (context) => {
     stopObserving();
     runner.replace([]);
   };
-};
+}
 
 function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance | undefined {
   if (extension?.owner === undefined) return undefined;
@@ -55,7 +69,7 @@ function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance |
   };
 }
 
-function createRunnerDeps(context: MemberTaskContext): ProbeRunnerDeps {
+function createRunnerDeps(context: MemberTaskContext, sendProbe: SendProbe): ProbeRunnerDeps {
   const { service, time, logger } = context;
   const allowlist = new CheckAllowlist(context.checkNetworks);
   const lookup = createDnsLookup();
@@ -66,9 +80,9 @@ function createRunnerDeps(context: MemberTaskContext): ProbeRunnerDeps {
     logger,
     selfName: service.status().self.name,
     getMembers: () => listProbingMembers(service),
-    probe: ({ target, timeoutMs }, { extension }, signal) => {
+    probe: (probe, { extension }, signal) => {
       const policy = createMemberPolicy(allowlist, lookup, extension.owner.host);
-      return runCheck(createProbe(target, policy), timeoutMs, signal);
+      return sendProbe(probe, policy, signal);
     },
     report: async ({ path, incarnation }, checkId, result) => {
       const instance = { service: lastPathSegment(parentPath(path)!), id: lastPathSegment(path) };
