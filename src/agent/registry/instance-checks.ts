@@ -5,9 +5,10 @@ import { ResultStreak } from '../../health/result-streak.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
 import type { InstanceRecord } from './instance-record.js';
+import type { RegistryDeps } from './registry-deps.js';
 import type { CommandProbe } from './service-definition.js';
 
-export interface InstanceChecksDeps {
+export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'checkTimers'> {
   readonly time: Pick<Time, 'after'>;
   /** Records a result, unless `isCurrent` returns false by the time of the change. */
   onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
@@ -86,8 +87,8 @@ export class InstanceChecks {
     let couldRun = true;
     const run = async (): Promise<void> => {
       try {
-        check ??= await loadCheck(probe);
-        const result = await runCheck(check, probe.timeoutMs, signal);
+        check ??= await this.#deps.loadCheck(probe);
+        const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
         couldRun = true;
         if (streak.record(result)) await this.#deps.onResult(id, result, () => !signal.aborted);
       } catch (error) {
@@ -117,11 +118,4 @@ export class InstanceChecks {
     const timer: Timer = { ms, cancel: this.#deps.time.after(ms, expire) };
     running.deregistration = timer;
   }
-}
-
-/** An agent that has only TTL checks does not load the probes. */
-async function loadCheck(probe: Probe | CommandProbe): Promise<Check> {
-  if ('args' in probe)
-    return (await import('../../health/probes/command-probe.js')).createCommandProbe(probe.args);
-  return (await import('../../health/probes/probe.js')).createProbe(probe.target);
 }

@@ -9,17 +9,17 @@ import { getMaintenanceReason } from '../../model/extension-changes.js';
 import type { CheckResult } from '../../model/health-check.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
-import type { AgentContext } from '../context.js';
 import { InstanceChecks } from './instance-checks.js';
 import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
 import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
+import type { RegistryContext } from './registry-deps.js';
 import type { IdentitySession, PendingRegistration, Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
 import { type StoredInstance, toStoredInstance } from './stored-instance.js';
 
 export interface InstanceTableDeps {
-  readonly context: AgentContext;
+  readonly context: RegistryContext;
   readonly sessions: Sessions;
   readonly metrics: RegistryMetrics;
   readonly instanceFiles: StateFiles<StoredInstance>;
@@ -179,10 +179,12 @@ export class InstanceTable {
   }
 
   #createEntry(record: InstanceRecord, session: IdentitySession): Entry {
-    const { time, logger } = this.#deps.context;
+    const { time, logger, loadCheck, checkTimers } = this.#deps.context;
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
+      loadCheck,
+      checkTimers,
       onResult: (checkId, result, isCurrent) =>
         this.#changeEntry(entry, () => {
           if (isCurrent()) void this.recordResult(entry, checkId, result);

@@ -9,15 +9,11 @@ import { expireChecks, type InstanceRecord, toKey } from './instance-record.js';
 import { InstanceTable } from './instance-table.js';
 import { readDowntimeMs, recordRun } from './last-run.js';
 import { createCounters, createGauges } from './metrics.js';
+import { type RegistryContext, systemRegistryDeps } from './registry-deps.js';
 import type { ServiceDefinition } from './service-definition.js';
 import { type SessionFile, Sessions } from './sessions.js';
 import { StateFiles } from './state-files.js';
-import {
-  fromStoredInstance,
-  readBootId,
-  type StoredInstance,
-  toStoredInstance,
-} from './stored-instance.js';
+import { fromStoredInstance, type StoredInstance, toStoredInstance } from './stored-instance.js';
 
 /** The interval of `recordRun`. After a kill, the downtime appears up to this much longer. */
 const RECORD_INTERVAL_MS = 5_000;
@@ -42,13 +38,17 @@ export interface Registry {
 }
 
 /** Restores the registrations of the previous run. It does not wait for the cluster. */
-export async function startRegistry(context: AgentContext): Promise<Registry> {
+export async function startRegistry(
+  agentContext: AgentContext,
+  hostDeps = systemRegistryDeps,
+): Promise<Registry> {
+  const context = { ...agentContext, ...hostDeps };
   const metrics = createCounters(context.metrics);
   const onWriteError = () => metrics.writeErrors.inc();
   const instanceFiles = new StateFiles<StoredInstance>(context, 'instances', onWriteError);
   const sessionFiles = new StateFiles<SessionFile>(context, 'sessions', onWriteError);
   const hostFiles = new StateFiles<string>(context, 'host', onWriteError);
-  const bootId = await readBootId();
+  const bootId = await context.readBootId();
   const records = await loadRecords(context, instanceFiles, bootId);
   const [hostMaintenance] = await hostFiles.load();
   const sessions = new Sessions(context, sessionFiles, await sessionFiles.load());
@@ -83,7 +83,7 @@ export async function startRegistry(context: AgentContext): Promise<Registry> {
 
 /** After a stop that outlasts the sessions, results that are older than their TTL are discarded. */
 async function loadRecords(
-  context: AgentContext,
+  context: RegistryContext,
   files: StateFiles<StoredInstance>,
   bootId: string,
 ): Promise<InstanceRecord[]> {
@@ -106,7 +106,7 @@ async function loadRecords(
  * current if the agent is killed. Returns a function that stops it.
  */
 function keepRecordingRun(
-  context: AgentContext,
+  context: RegistryContext,
   files: readonly Pick<StateFiles<unknown>, 'flush'>[],
 ): () => Promise<void> {
   const controller = new AbortController();

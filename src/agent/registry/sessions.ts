@@ -9,11 +9,10 @@ import type {
   StoredSession,
 } from '../../client/index.js';
 import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
-import { systemRandom } from '../../lib/system-random.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { formatAgentLabel } from '../../model/session.js';
-import type { AgentContext } from '../context.js';
+import type { RegistryContext } from './registry-deps.js';
 import type { StateFiles } from './state-files.js';
 
 const PRUNE_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };
@@ -29,7 +28,7 @@ export interface SessionFile {
 
 /** The session of one identity. */
 export class IdentitySession {
-  readonly #context: AgentContext;
+  readonly #context: RegistryContext;
   readonly #files: StateFiles<SessionFile>;
   readonly #token: string | undefined;
   readonly #client: InternalClient;
@@ -41,7 +40,7 @@ export class IdentitySession {
   #isStoreReleased = false;
 
   constructor(
-    context: AgentContext,
+    context: RegistryContext,
     files: StateFiles<SessionFile>,
     { token, session: stored }: { readonly token: string | undefined; session?: StoredSession },
   ) {
@@ -98,7 +97,7 @@ export class IdentitySession {
     const { signal } = this.#closeController;
     if (!this.#needsPruning && this.#token !== undefined) return;
     for (let attempts = 0; !signal.aborted && !(await this.#tryPrune()); attempts++) {
-      const delayMs = equalJitterDelayMs(PRUNE_BACKOFF, attempts, systemRandom);
+      const delayMs = equalJitterDelayMs(PRUNE_BACKOFF, attempts, this.#context.random);
       await sleep(this.#context.time, delayMs, signal);
     }
     this.#needsPruning = false;
@@ -143,7 +142,7 @@ function isPending({ state, revision, error }: Registration): boolean {
 }
 
 export class Sessions {
-  readonly #context: AgentContext;
+  readonly #context: RegistryContext;
   readonly #files: StateFiles<SessionFile>;
   /** By token. */
   readonly #sessions = new Map<string | undefined, IdentitySession>();
@@ -151,7 +150,7 @@ export class Sessions {
   #isStopped = false;
 
   constructor(
-    context: AgentContext,
+    context: RegistryContext,
     files: StateFiles<SessionFile>,
     stored: readonly SessionFile[],
   ) {

@@ -1,11 +1,8 @@
 /** A private directory of JSON files with checksums. A damaged file affects no other. */
 import { createHash } from 'node:crypto';
-import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory, writeFileAtomic } from '../../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
 import { RollcallError } from '../../model/errors.js';
-import type { AgentContext } from '../context.js';
+import type { RegistryContext } from './registry-deps.js';
 
 const FORMAT_VERSION = 1;
 
@@ -21,7 +18,7 @@ function hash(text: string): string {
 }
 
 export class StateFiles<Value> {
-  readonly #context: Pick<AgentContext, 'settings' | 'logger'>;
+  readonly #context: Pick<RegistryContext, 'settings' | 'logger' | 'files'>;
   readonly #directory: string;
   readonly #onWriteError: () => void;
   /** The write in progress and the one that follows it, by key. */
@@ -31,7 +28,7 @@ export class StateFiles<Value> {
   #isFailing = false;
 
   constructor(
-    context: Pick<AgentContext, 'settings' | 'logger'>,
+    context: Pick<RegistryContext, 'settings' | 'logger' | 'files'>,
     name: string,
     onWriteError: () => void,
   ) {
@@ -42,19 +39,20 @@ export class StateFiles<Value> {
 
   /** Creates the directory and reads all files. A file that cannot be used is renamed. */
   async load(): Promise<Value[]> {
+    const { files } = this.#context;
     const values: Value[] = [];
     for (const name of await this.#list()) {
       const path = join(this.#directory, name);
-      if (name.includes('.unfinished-')) await rm(path, { force: true });
+      if (name.includes('.unfinished-')) await files.remove(path);
       if (!name.endsWith('.state')) continue;
       try {
-        values.push(this.#parse(await readFile(path, 'utf8')));
+        values.push(this.#parse(await files.read(path)));
       } catch (error) {
         this.#context.logger.error(
           { event: 'agent.state_damaged', file: path },
           `ignoring the state file ${path}: ${(error as Error).message}; what it held must be registered or set again`,
         );
-        await rename(path, `${path}.damaged`).catch(() => {});
+        await files.rename(path, `${path}.damaged`).catch(() => {});
       }
     }
     return values;
@@ -96,8 +94,7 @@ export class StateFiles<Value> {
 
   async #list(): Promise<string[]> {
     try {
-      await makeDirectory(this.#directory, PRIVATE_DIR_MODE);
-      return await readdir(this.#directory);
+      return await this.#context.files.list(this.#directory);
     } catch (cause) {
       const text = `cannot open ${this.#directory}: ${(cause as Error).message}; the agent's user must be able to write to the data directory`;
       throw new RollcallError('UNAVAILABLE', text, { cause });
@@ -117,14 +114,11 @@ export class StateFiles<Value> {
   async #writeFile(key: string, value: Value | undefined): Promise<void> {
     const path = join(this.#directory, `${hash(key)}.state`);
     try {
-      if (value === undefined) {
-        await rm(path, { force: true });
-        return await syncDirectory(this.#directory);
-      }
+      if (value === undefined) return await this.#context.files.remove(path);
       const { host } = this.#context.settings;
       const json = JSON.stringify({ version: FORMAT_VERSION, host, value });
       const text = `${hash(json)}\n${json}\n`;
-      await writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text));
+      await this.#context.files.write(path, text);
       this.#isFailing = false;
     } catch (cause) {
       const text = `cannot store the agent's state in ${this.#directory}: ${(cause as Error).message}; free disk space, or check the permissions`;

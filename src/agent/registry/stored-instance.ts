@@ -1,5 +1,4 @@
 /** The form in which an instance is stored in the data directory. */
-import { readFile } from 'node:fs/promises';
 import type { CheckDefinition } from '../../model/health-check.js';
 import type { CheckWrite, InstanceExtension } from '../../model/instance-extension.js';
 import { type InstanceRecord, resetChecks } from './instance-record.js';
@@ -10,11 +9,6 @@ export interface StoredInstance extends Omit<InstanceRecord, 'extension' | 'comm
   readonly extension: Omit<InstanceExtension, 'definitions' | 'writes'>;
   readonly definitions: readonly (readonly [string, CheckDefinition])[];
   readonly writes: readonly (readonly [string, CheckWrite])[];
-}
-
-/** Returns an ID that changes when the host reboots, or an empty string if it has none. */
-export function readBootId(): Promise<string> {
-  return readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '');
 }
 
 /** Commands are not stored, so that only a service file can make the agent run one. */

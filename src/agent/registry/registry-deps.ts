@@ -1,0 +1,57 @@
+/** What the registry needs from its host. The simulator replaces it with a host in memory. */
+import { readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { CHECK_TIMERS, type Check, type CheckTimers } from '../../health/check-loop.js';
+import type { Random } from '../../lib/environment.js';
+import { syncDirectory, writeFileAtomic } from '../../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
+import { systemRandom } from '../../lib/system-random.js';
+import type { Probe } from '../../model/health-check.js';
+import type { AgentContext } from '../context.js';
+import type { CommandProbe } from './service-definition.js';
+
+/** Private text files. A write or removal is atomic, and durable when it resolves. */
+export interface FileSystem {
+  /** Creates the directory if it is missing, and returns the names in it. */
+  list(directory: string): Promise<string[]>;
+  read(path: string): Promise<string>;
+  write(path: string, text: string): Promise<void>;
+  /** Succeeds also if the file is missing. */
+  remove(path: string): Promise<void>;
+  rename(from: string, to: string): Promise<void>;
+  /** Returns the modification time in Unix milliseconds. */
+  readModifiedMs(path: string): Promise<number>;
+  setModifiedMs(path: string, timeMs: number): Promise<void>;
+}
+
+export interface RegistryDeps {
+  readonly files: FileSystem;
+  readonly random: Random;
+  readonly checkTimers: CheckTimers;
+  /** Returns an ID that changes when the host reboots, or an empty string if it has none. */
+  readBootId(): Promise<string>;
+  loadCheck(probe: Probe | CommandProbe): Promise<Check>;
+}
+
+export const systemRegistryDeps: RegistryDeps = {
+  files: {
+    list: (directory) => makeDirectory(directory, PRIVATE_DIR_MODE).then(() => readdir(directory)),
+    read: (path) => readFile(path, 'utf8'),
+    write: (path, text) => writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text)),
+    remove: (path) => rm(path, { force: true }).then(() => syncDirectory(dirname(path))),
+    rename,
+    readModifiedMs: async (path) => (await stat(path)).mtimeMs,
+    setModifiedMs: (path, timeMs) => utimes(path, new Date(timeMs), new Date(timeMs)),
+  },
+  random: systemRandom,
+  checkTimers: CHECK_TIMERS,
+  readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => ''),
+  // An agent that has only TTL checks does not load the probes.
+  async loadCheck(probe) {
+    if ('args' in probe)
+      return (await import('../../health/probes/command-probe.js')).createCommandProbe(probe.args);
+    return (await import('../../health/probes/probe.js')).createProbe(probe.target);
+  },
+};
+
+export type RegistryContext = AgentContext & RegistryDeps;
