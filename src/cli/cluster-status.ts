@@ -3,6 +3,7 @@
  * reports whether each member is directly reachable from this machine, but for information only,
  * because the local network may be at fault.
  */
+
 import type * as api from '../client/index.js';
 import { annotateSurvivors, mergeEvents } from '../format/cluster-events.js';
 import {
@@ -14,6 +15,7 @@ import {
 import { type FailureOutcome, isRollcallError, RollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
 import { compareHealth } from '../model/service-health.js';
+import { wallMs } from './command-deps.js';
 import { note } from './output.js';
 
 /** The timeout for a direct request to a member. */
@@ -82,9 +84,9 @@ async function inspectMember(
   connectedStatus: api.MemberStatusView,
 ): Promise<MemberView> {
   const fetchStatus = async (options: api.MemberCallOptions) => {
-    const sentAt = Date.now();
+    const sentAt = wallMs();
     const view = await client.status(options);
-    const withinMs = (Date.now() - sentAt) / 2;
+    const withinMs = (wallMs() - sentAt) / 2;
     return { view, clock: { aheadMs: view.time - sentAt - withinMs, withinMs } };
   };
   const { name, address: endpoint } = member;

@@ -3,12 +3,14 @@
  * closing it, common options, and examples in the help. The SDK is loaded only when a command runs,
  * so that help is instant.
  */
+
 import { hostname } from 'node:os';
 import { type CommandOptions, Option, Command as PlainCommand } from 'commander';
 import { findEndpoints, findTls } from '../client/find-endpoints.js';
 import type { Client } from '../client/index.js';
 import { describeDuration } from '../format/units.js';
 import { isRollcallError, type RollcallError } from '../model/errors.js';
+import { getCommandDeps } from './command-deps.js';
 import { Exit, resolveError } from './errors.js';
 import { getCommandPath, LIST, resolveSubcommand } from './help.js';
 import { checkNamespaceExists } from './hints/not-found.js';
@@ -49,9 +51,8 @@ export function getExplicitEndpoints(command: Command): readonly string[] | unde
 }
 
 export async function openClient(command: Command): Promise<Client> {
-  const { connect } = await import('../client/index.js');
   const { timeout } = command.optsWithGlobals<GlobalOptions>();
-  return connect(getExplicitEndpoints(command) ?? findEndpoints(note), {
+  return getCommandDeps().connect(getExplicitEndpoints(command) ?? findEndpoints(note), {
     failFast: true,
     timeoutMs: timeout,
     label: buildSessionLabel(command),
@@ -105,8 +106,7 @@ export async function diagnose(command: Command, client: Client, error: unknown)
     return refinedError === error ? new Exit(exitCode, error.message, hint) : refinedError;
   }
   if (CONNECTION_ERROR_CODES.has(error.code) && client.state !== 'READY') {
-    const { diagnoseEndpoints } = await import('./hints/connection-failure.js');
-    const connectionError = await diagnoseEndpoints(resolveEndpoints(command));
+    const connectionError = await getCommandDeps().diagnoseEndpoints(resolveEndpoints(command));
     if (connectionError !== undefined) return connectionError;
   }
   const namespace = process.env.ROLLCALL_NAMESPACE;

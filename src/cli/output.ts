@@ -2,8 +2,10 @@
  * All terminal output of the CLI. Results go to stdout. Diagnostics such as progress, hints and
  * registration status go to stderr, so that pipes carry only results.
  */
+
 import { styleText } from 'node:util';
 import type { InstanceState } from '../model/instance.js';
+import { getCommandDeps } from './command-deps.js';
 import { type DataFormat, isDataFormat, type Output } from './option-parsers.js';
 
 type Style = 'red' | 'green' | 'yellow' | 'cyan' | 'dim' | 'bold';
@@ -71,7 +73,7 @@ export function paintEvent(text: string, type: string): string {
  * exact text, because the next command may use the names in it.
  */
 export function printLine(line: string): void {
-  process.stdout.write(`${process.stdout.isTTY ? escapeHidden(line) : line}\n`);
+  getCommandDeps().write('stdout', `${process.stdout.isTTY ? escapeHidden(line) : line}\n`);
 }
 
 /**
@@ -85,7 +87,7 @@ export function printText(text: string): void {
 /** Prints a single value as one line of JSON or one YAML document. */
 export async function printObject(value: unknown, format: DataFormat): Promise<void> {
   if (format === 'json') printLine(formatJson(value));
-  else process.stdout.write(await formatYaml(value));
+  else getCommandDeps().write('stdout', await formatYaml(value));
 }
 
 /**
@@ -128,7 +130,7 @@ export function printFields(fields: readonly (readonly [string, string])[]): voi
 /** Prints one event of a stream, as a line of JSON or as a separate YAML document. */
 export async function printEvent(event: unknown, format: DataFormat): Promise<void> {
   if (format === 'json') printLine(formatJson(event));
-  else process.stdout.write(`---\n${await formatYaml(event)}`);
+  else getCommandDeps().write('stdout', `---\n${await formatYaml(event)}`);
 }
 
 /** Writes raw bytes to stdout. Resolves when they have been flushed. */
@@ -160,7 +162,7 @@ export function printTable<Row>(
 
 /** Prints a diagnostic line to stderr, separate from the command's results. */
 export function note(line: string): void {
-  process.stderr.write(`${escapeHidden(line)}\n`);
+  getCommandDeps().write('stderr', `${escapeHidden(line)}\n`);
 }
 
 export function printFailure(message: string, hint: string): void {

@@ -22,6 +22,7 @@ import {
 } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { JWKS_FETCH_MS_MAX } from '../../model/limits.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
@@ -216,7 +217,7 @@ const COLUMNS: readonly Column<RuleRow>[] = [
   { title: 'GRANTS', value: (row) => row.permissions.join(', ') },
   {
     title: 'EXPIRES',
-    value: (row) => (row.expiresAt === 0 ? '' : describeTime(row.expiresAt, Date.now())),
+    value: (row) => (row.expiresAt === 0 ? '' : describeTime(row.expiresAt, wallMs())),
   },
 ];
 const MODE_DESCRIPTIONS: Readonly<Record<AccessMode, string>> = {
@@ -494,7 +495,7 @@ export async function checkIssuerKeys(
 }
 
 function createUnsignedJwt({ issuer, audience }: IssuerAndAudience): string {
-  const now = Math.floor(Date.now() / 1_000);
+  const now = Math.floor(wallMs() / 1_000);
   const claims = { iss: issuer, aud: audience, sub: 'rollcall access issuer', exp: now + HOUR_S };
   const parts = [{ alg: 'ES256', typ: 'JWT' }, claims].map((part) =>
     Buffer.from(JSON.stringify(part)).toString('base64url'),
@@ -532,7 +533,7 @@ async function warnIfUnknownToken({ admin }: Client, identity: string): Promise<
   const [, token] = /^token:(.*)$/.exec(identity) ?? [];
   if (token === undefined) return;
   const rules = await admin.access.rules().catch(() => undefined);
-  if (rules === undefined || hasToken(rules, token, Date.now())) return;
+  if (rules === undefined || hasToken(rules, token, wallMs())) return;
   note(printable(`token ${token} does not exist or has expired`));
 }
 
@@ -559,7 +560,7 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   const { name } = options;
   const { access } = client.admin;
   const rules = await access.rules();
-  const isInUse = hasToken(rules, name, Date.now());
+  const isInUse = hasToken(rules, name, wallMs());
   const isRotation = options.replace === true || options.leaked === true;
   if (isInUse && !isRotation)
     throw new Failure(
@@ -582,8 +583,7 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
     access.createToken(name, { roles, ttlMs, overlapMs }, changeOptions);
   const token = await withUnknownRoleHint(client, roles, sendCreateRequest);
   printLine(token);
-  const expiry =
-    ttlMs === undefined ? 'does not expire' : `expires ${toIsoTime(Date.now() + ttlMs)}`;
+  const expiry = ttlMs === undefined ? 'does not expire' : `expires ${toIsoTime(wallMs() + ttlMs)}`;
   const identity = `token:${parseToken(token)?.name ?? name}`;
   note(`${identity} has role ${roles.join(', ')}; it ${expiry}. It will not be shown again`);
   if (options.role?.includes('service') && !rules.some(isRole('service')))
@@ -599,7 +599,7 @@ const isRole = (name: string) => (rule: AccessRuleView) =>
 /** Describes how long the previous token stays valid. A rotation never extends its lifetime. */
 function describePreviousToken(overlapMs: number | undefined, expiresAt: number): string {
   if (overlapMs === undefined) return 'rejected from now on';
-  const expiresSooner = expiresAt > 0 && expiresAt < Date.now() + overlapMs;
+  const expiresSooner = expiresAt > 0 && expiresAt < wallMs() + overlapMs;
   return expiresSooner ? `valid until ${toIsoTime(expiresAt)}` : 'valid for another hour';
 }
 

@@ -5,14 +5,15 @@
  * not affected.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
 import { count, describeDuration, describeUntil } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { validateName } from '../../model/path.js';
 import { listHostInstances } from '../agent-hosts.js';
+import { getCommandDeps, wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
@@ -162,7 +163,7 @@ async function prepareDeregistration(
 }
 
 function prepareBlock(client: Client, options: DeregisterOptions): InstanceOperation {
-  const now = Date.now();
+  const now = wallMs();
   const until = getOverrideExpiry(options.for, now);
   const { reason } = options;
   return {
@@ -209,7 +210,7 @@ async function runDrain(
   if (names.length === 0) return printText(`${host} has no instances: nothing to drain`);
   const impacts = await computeImpact(client, names);
   if (options.force !== true) checkInstancesRemain(impacts, 'drain');
-  const now = Date.now();
+  const now = wallMs();
   const until = getOverrideExpiry(options.for, now);
   const dryRun = options.dryRun === true;
   await runInstanceAction({
@@ -222,7 +223,7 @@ async function runDrain(
   if (host === undefined || dryRun) return;
   const waitMs = Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs));
   note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
-  await sleep(waitMs);
+  await sleep(getCommandDeps().time, waitMs);
   printText(`${host} is drained: callers send it no new requests`);
 }
 

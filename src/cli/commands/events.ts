@@ -2,6 +2,7 @@
  * `rollcall events`: shows recent cluster events on one timeline (leader changes, bulk joins and
  * departures, operator actions), the audit log and slow requests.
  */
+
 import type {
   AuditView,
   Client,
@@ -17,6 +18,7 @@ import {
 } from '../../format/cluster-events.js';
 import { describeSize, describeTime } from '../../format/units.js';
 import { callEachMember, readRecentEvents, warnIfIncomplete } from '../cluster-status.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { toEventJson, toIsoTime, withIsoTime } from '../json-output.js';
 import { isDataFormat, parseCount, parsePositiveInteger } from '../option-parsers.js';
@@ -57,10 +59,10 @@ export function addEvents(program: Command): void {
     .duration('--since <duration>', 'how far to look back', DEFAULT_SINCE_MS)
     .output('wide')
     .quickAction(async (client, { output, since }: Flags) => {
-      const recentEvents = await readRecentEvents(client, Date.now() - since);
+      const recentEvents = await readRecentEvents(client, wallMs() - since);
       await printRows(recentEvents.events, output, {
         row: toEventJson,
-        columns: eventColumns(Date.now()),
+        columns: eventColumns(wallMs()),
       });
       warnIfIncomplete(recentEvents);
     })
@@ -75,7 +77,7 @@ export function addEvents(program: Command): void {
     .output('wide')
     .quickAction(async (client, { output, limit }: Flags) => {
       const entries = await takeFirst(client.admin.audit({ values: true }), limit);
-      await printRows(entries, output, { row: withIsoTime, columns: auditColumns(Date.now()) });
+      await printRows(entries, output, { row: withIsoTime, columns: auditColumns(wallMs()) });
     })
     .examples([
       [
@@ -141,7 +143,7 @@ const NODE_COLUMNS: readonly Column<LargeNode>[] = [
 ];
 
 async function runSlow(client: Client, { output, since, limit }: Flags): Promise<void> {
-  const sinceMs = Date.now() - since;
+  const sinceMs = wallMs() - since;
   const { diagnosis } = client.admin;
   const [results, nodes] = await Promise.all([
     callEachMember(client, (options) => diagnosis.slowRequests({ ...options, since: sinceMs })),
@@ -152,7 +154,7 @@ async function runSlow(client: Client, { output, since, limit }: Flags): Promise
   if (isDataFormat(output))
     return printObject({ requests: requests.map(toJsonRow), ...nodes }, output);
   if (requests.length === 0) printLine('no slow requests were recorded');
-  else printTable(requestColumns(Date.now()), requests);
+  else printTable(requestColumns(wallMs()), requests);
   printLine('');
   printTable(NODE_COLUMNS, mergeLargeNodes(nodes.byBytes, nodes.byChildren));
 }

@@ -1,8 +1,10 @@
 /** `rollcall hosts`: lists the hosts that run an agent, with their instances. */
+
 import { describeAge } from '../../format/units.js';
 import { getHostState } from '../../model/hosts.js';
 import { getDisplayState, type Instance, isHealthy } from '../../model/instance.js';
 import { type AgentHost, listHosts } from '../agent-hosts.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { toSessionJson } from '../json-output.js';
 import { describeInstanceName } from '../option-parsers.js';
@@ -15,7 +17,7 @@ export function addHosts(program: Command): void {
     .quickAction(async (client, { output }: Flags) => {
       await printRows(await listHosts(client), output, {
         row: toHostJson,
-        columns: hostColumns(Date.now()),
+        columns: hostColumns(wallMs()),
         name: ({ host }) => host,
       });
     })

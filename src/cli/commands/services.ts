@@ -26,6 +26,7 @@ import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
 import { serviceNotFoundError, warnIfUnknownService } from '../hints/not-found.js';
@@ -80,7 +81,7 @@ export function addServices(program: Command): void {
       if (output !== 'name')
         return printRows(services, output, {
           row: toServiceSummaryJson,
-          columns: serviceColumns(Date.now()),
+          columns: serviceColumns(wallMs()),
         });
       for (const { service } of services) printLine(service);
     })
@@ -271,7 +272,7 @@ async function showService(client: api.Client, service: string, output: Output):
   const isKnown = details.exists || overrides.length > 0 || departures.length > 0;
   if (!isKnown) throw await serviceNotFoundError(client, service);
   if (isDataFormat(output)) await printObject(toOverviewJson(overview), output);
-  else printOverview(overview, Date.now());
+  else printOverview(overview, wallMs());
 }
 
 async function fetchServiceOverview(client: api.Client, service: string) {
@@ -514,7 +515,7 @@ function describeProtocol({ protocol, userAgent }: api.Caller): string {
 function describeRejectedUpdate({ name, rejectedUpdate }: api.Caller): string[] {
   if (rejectedUpdate === undefined) return [];
   const { resourceType, reason, time } = rejectedUpdate;
-  const ago = describeAgo(time, Date.now());
+  const ago = describeAgo(time, wallMs());
   return [printable(`${name} rejected a ${resourceType} update ${ago}: ${reason}`)];
 }
 

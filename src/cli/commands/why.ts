@@ -2,6 +2,7 @@
  * `rollcall why SERVICE[/ID]`: explains why an instance is or is not registered, based on the
  * cluster's record of recent deregistrations.
  */
+
 import type {
   AuditView,
   BulkChangeEvent,
@@ -35,6 +36,7 @@ import { extractHost } from '../../lib/net/address.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { callEachMember } from '../cluster-status.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
@@ -104,7 +106,7 @@ async function explainService(client: Client, service: string, output: Output): 
     throw await serviceNotFoundError(client, service);
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
   const lines = [
-    ...describeDeparted(serviceState, Date.now()),
+    ...describeDeparted(serviceState, wallMs()),
     ...explainServiceHealth(instances),
     ...explainXdsExclusions(service, instances),
   ];
@@ -114,14 +116,14 @@ async function explainService(client: Client, service: string, output: Output): 
 async function explainInstance(client: Client, name: InstanceName, output: Output): Promise<void> {
   const details = await fetchInstanceDetails(client, name);
   if (!isKnown(details)) throw await createUnknownInstanceError(client, details);
-  const now = Date.now();
+  const now = wallMs();
   if (isDataFormat(output)) await printObject(toWhyJson(details, now), output);
   else for (const line of describeWhy(details, now)) printText(line);
 }
 
 async function createUnknownInstanceError(client: Client, details: InstanceDetails): Promise<Exit> {
   const { message, hint } = await instanceNotFoundError(client, details, details.record.ids);
-  const coverage = describeRecordCoverage(details.service, details.record, Date.now());
+  const coverage = describeRecordCoverage(details.service, details.record, wallMs());
   return new Failure(`${message}\n  ${coverage}`, hint);
 }
 

@@ -26,6 +26,7 @@ import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { describeDuration } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import { readClusterStatus, readUnhealthy } from '../../cluster-status.js';
+import { wallMs } from '../../command-deps.js';
 import type { Command } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { toMemberJson, toServiceSummaryJson } from '../../json-output.js';
@@ -84,7 +85,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
     if (!isDiskHealthy(row)) note(`${name}: its disk is ${disk}, ${consequence}`);
   }
   for (const { view } of members) {
-    const certificateIssue = view && findCertificateIssue(view, Date.now());
+    const certificateIssue = view && findCertificateIssue(view, wallMs());
     if (certificateIssue)
       note(`${view.name}: ${certificateIssue.message}: ${certificateIssue.hint}`);
   }

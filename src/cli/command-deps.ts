@@ -1,0 +1,40 @@
+/**
+ * What a command needs from its process: the clock, a client and the output streams. The simulator
+ * replaces them, to run several commands at once in virtual time.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Client, ClientOptions } from '../client/index.js';
+import type { Time } from '../lib/environment.js';
+import { systemTime } from '../lib/time/system-clock.js';
+import type { Exit } from './errors.js';
+
+export interface CommandDeps {
+  readonly time: Time;
+  connect(endpoints: string | readonly string[], options: ClientOptions): Promise<Client>;
+  /** Explains why no member responds at the endpoints, or returns undefined if one does. */
+  diagnoseEndpoints(endpoints: readonly string[]): Promise<Exit | undefined>;
+  write(stream: 'stdout' | 'stderr', text: string): void;
+}
+
+/** The SDK is loaded only when a command runs, so that help is instant. */
+const SYSTEM_DEPS: CommandDeps = {
+  time: { ...systemTime, wallMs: () => Date.now() },
+  connect: async (endpoints, options) =>
+    (await import('../client/index.js')).connect(endpoints, options),
+  diagnoseEndpoints: async (endpoints) =>
+    (await import('./hints/connection-failure.js')).diagnoseEndpoints(endpoints),
+  write: (stream, text) => void process[stream].write(text),
+};
+
+/** Holds the dependencies of the commands that do not use those of the process. */
+export const commandDepsStorage = new AsyncLocalStorage<CommandDeps>();
+
+/** Returns the dependencies of the running command. */
+export function getCommandDeps(): CommandDeps {
+  return commandDepsStorage.getStore() ?? SYSTEM_DEPS;
+}
+
+/** Returns the current time in Unix milliseconds. Commands use it instead of `Date.now`. */
+export function wallMs(): number {
+  return getCommandDeps().time.wallMs();
+}
