@@ -6,7 +6,7 @@
 import { validateExtensionSpec } from '../codec/instance-extension.js';
 import { toValidationError } from '../codec/validation-error.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
-import type { CheckKind, CheckReport } from '../model/health-check.js';
+import { type CheckKind, type CheckReport, isSameResult } from '../model/health-check.js';
 
 /** A check result as a client sends it. An empty or omitted kind selects the default. */
 export interface CheckInput {
@@ -14,6 +14,8 @@ export interface CheckInput {
   readonly kind?: string | undefined;
   readonly status: string;
   readonly output?: string | undefined;
+  readonly timedOut?: boolean | undefined;
+  readonly connectFailed?: boolean | undefined;
 }
 
 export class ReportedChecks {
@@ -44,7 +46,7 @@ export class ReportedChecks {
     if (check instanceof RollcallError) return check;
     const error = previous === undefined ? validateChecks([...this.all, check]) : undefined;
     if (error !== undefined) return error;
-    if (previous?.status === check.status && previous.kind === check.kind) return previous;
+    if (previous?.kind === check.kind && isSameResult(previous, check)) return previous;
     this.#desired.set(check.id, check);
     return check;
   }
@@ -75,12 +77,15 @@ export function parseChecks(inputs: readonly CheckInput[]): CheckReport[] | Roll
 
 /** Validates one check result. Output over the limit is refused, not truncated. */
 export function parseCheck(
-  { id, kind, status, output = '' }: CheckInput,
+  { id, kind, status, output = '', timedOut = false, connectFailed = false }: CheckInput,
   defaultKind: CheckKind = 'custom',
 ): CheckReport | RollcallError {
   if (typeof id !== 'string' || typeof output !== 'string')
     return invalidArgument('the id and the output of a check must be strings');
-  const check = { id, kind: kind || defaultKind, status, output } as CheckReport;
+  if (typeof timedOut !== 'boolean' || typeof connectFailed !== 'boolean')
+    return invalidArgument('timedOut and connectFailed of a check must be booleans');
+  const flags = { ...(timedOut && { timedOut }), ...(connectFailed && { connectFailed }) };
+  const check = { id, kind: kind || defaultKind, status, output, ...flags } as CheckReport;
   return validateChecks([check]) ?? check;
 }
 

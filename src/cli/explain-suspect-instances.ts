@@ -39,10 +39,12 @@ export function describeSuspect(
   now: number,
 ): string[] {
   const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
-  const timeout = `${describeAgo(timedOutAt, now)}, after ${describeDuration(timeoutMs)}`;
-  const recoveryCondition = source === 'probe' ? 'its probe passes' : 'it registers';
+  const ago = describeAgo(timedOutAt, now);
+  const recoveryCondition = source === 'session' ? 'it registers' : 'its check passes';
   return [
-    `It is a suspect: its ${source} timed out ${timeout} without a response.`,
+    source === 'session'
+      ? `It is a suspect: its session timed out ${ago}, after ${describeDuration(timeoutMs)} without a response.`
+      : `It is a suspect: a check timed out ${ago}.`,
     suspect.served
       ? `It may be dead, but it is served, because ${explainServed(suspect, snapshot)}.`
       : `It is not served, because ${explainNotServed(suspect, snapshot)}.`,

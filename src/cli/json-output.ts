@@ -44,6 +44,7 @@ function toHealthJson({ checks, maintenance, annotations }: api.Instance) {
   const toCheckJson = (check: api.HealthCheck) => ({
     ...pick(check, 'id', 'kind', 'status', 'output'),
     timedOut: check.timedOut === true,
+    connectFailed: check.connectFailed === true,
     sinceTime: toIsoTime(check.since),
   });
   return {

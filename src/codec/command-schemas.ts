@@ -177,7 +177,6 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   forget: { path: PATH, value: COUNT, actor: TEXT, reason: TEXT },
   updateSuspect: { path: FULL_PATH, revision: COUNT, action: field.oneOf('list', 'unlist', 'end') },
   dropSuspects: { service: SERVICE, actor: TEXT, reason: TEXT },
-  reportTimeout: { service: SERVICE, id: NAME, timeoutMs: field.TIMEOUT },
   putCheck: { ...REGISTRATION, check: CHECK_SPEC },
   removeCheck: { ...REGISTRATION, checkId: CHECK_ID },
   reportCheck: { ...REGISTRATION, checkId: CHECK_ID, result: CHECK_RESULT },

@@ -8,6 +8,7 @@ import {
   type CheckResult,
   type CheckSpec,
   type HealthCheck,
+  hasNoResponse,
   type Maintenance,
   type Probe,
   type ProbeTarget,
@@ -102,6 +103,7 @@ const RESULT_FIELDS = {
   status: oneOf(...CHECK_STATUSES),
   output: text(CHECK_OUTPUT_BYTES_MAX),
   timedOut: MARKER,
+  connectFailed: MARKER,
 };
 const REPORT_FIELDS = { id: CHECK_ID, kind: oneOf(...CHECK_KINDS), ...RESULT_FIELDS };
 
@@ -280,11 +282,12 @@ function validateHost(host: string): string | undefined {
   return host === '' ? 'host must not be empty' : validateText('host', host);
 }
 
-function validateCheckResult({ status, output, timedOut }: CheckResult): string | undefined {
+function validateCheckResult(result: CheckResult): string | undefined {
+  const { status, output } = result;
   if (!CHECK_STATUSES.includes(status))
     return `check status must be one of ${CHECK_STATUSES.join(', ')}, got "${status}"`;
-  if (timedOut && status !== 'critical')
-    return `a check that timed out must be critical, got "${status}"`;
+  if (hasNoResponse(result) && status !== 'critical')
+    return `a check that timed out or could not connect must be critical, got "${status}"`;
   return validateText('check output', output, CHECK_OUTPUT_BYTES_MAX);
 }
 

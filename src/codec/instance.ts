@@ -111,39 +111,22 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
 }
 
 /**
- * The marker added to the JSON of a suspect (a timed-out instance that may still be alive). If
- * `markAsSuspect` gets no marker, it marks the instance as restored from a backup.
+ * Returns the instance JSON marked as a suspect: its session or a check of it timed out, or, without
+ * a `source`, it was restored from a backup. Returns undefined if the data is not an instance, or
+ * would exceed the node size limit.
  */
-export type SuspectMarker =
-  /**
-   * The instance's session or health probe timed out, but discovery still lists it because it may
-   * be alive.
-   */
-  | { readonly source: 'session' | 'probe' }
-  /**
-   * The instance's health probe timed out, and discovery does not serve it. `timedOut` is added to
-   * its JSON, so that a later failed probe still changes the node, which ends the instance's
-   * suspect status.
-   */
-  | { readonly state: 'DOWN' };
-
-/**
- * Returns the instance JSON marked as suspect (timed out or restored, but possibly alive). Returns
- * undefined if the data is not an instance, or would exceed the node size limit.
- */
-export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Array | undefined {
+export function markAsSuspect(
+  data: Uint8Array,
+  source?: 'session' | 'probe',
+): Uint8Array | undefined {
   const json = parseObject(data);
   if (json === undefined || readHostPort(json) === undefined) return undefined;
   // Set `enabled` to false, because Curator clients read only that field. Also store `state`
   // explicitly, because it could otherwise be derived from the changed `enabled`.
-  const disabledFields = { state: parseState(json.state, json.enabled), enabled: false };
   const markerFields =
-    marker === undefined
+    source === undefined
       ? { suspect: true }
-      : {
-          ...disabledFields,
-          ...('source' in marker ? { suspect: marker.source } : { ...marker, timedOut: true }),
-        };
+      : { state: parseState(json.state, json.enabled), enabled: false, suspect: source };
   const markedData = UTF8_ENCODER.encode(JSON.stringify(Object.assign(json, markerFields)));
   return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }

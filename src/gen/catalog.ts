@@ -180,6 +180,13 @@ export interface CheckReport {
   readonly status: string;
   /** Describes the result, in at most 4096 bytes. Every reader of the service can see it. */
   readonly output: string;
+  /**
+   * True if the check is critical because there was no response at all. The instance can then become
+   * a suspect.
+   */
+  readonly timedOut: boolean;
+  /** True if the check is critical because its connection was refused, or its host name is unknown. */
+  readonly connectFailed: boolean;
 }
 
 /** Per-service settings that are distributed to all clients of the service. */

@@ -206,6 +206,11 @@ export interface StreamRequest {
    * the session's grace period, and ignores the rest of this message.
    */
   readonly leaving: boolean;
+  /**
+   * If true, the session's instances run in other processes than the client, as those of an agent do.
+   * A closed stream then says nothing about them: if the session expires, they become suspects.
+   */
+  readonly outlivesClient: boolean;
 }
 
 export interface PollInterval {

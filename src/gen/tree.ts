@@ -505,6 +505,8 @@ export interface HealthCheck {
   readonly since: number;
   /** True if the check is critical because there was no response or no heartbeat at all. */
   readonly timedOut: boolean;
+  /** True if the check is critical because its connection was refused, or its host name is unknown. */
+  readonly connectFailed: boolean;
 }
 
 /**

@@ -340,19 +340,6 @@ export interface UpdateSuspect {
 }
 
 /**
- * Reports that a member's health probe of an instance got no response. It is sent in the instance's
- * session, and marks a healthy instance as suspect (timed out, but possibly alive). For any other
- * instance it is a no-op. Members no longer send it, but earlier logs may contain it.
- */
-export interface ReportTimeout {
-  readonly kind: 'reportTimeout';
-  readonly service: string;
-  readonly id: string;
-  /** Maximum time that can pass between the instance failing and this report, in milliseconds. */
-  readonly timeoutMs: number;
-}
-
-/**
  * Removes all suspect instances of a service after an operator has confirmed that they are gone.
  */
 export interface DropSuspects extends ChangeAuthor {
@@ -393,7 +380,6 @@ export type CommandBody =
   | RemoveNamespace
   | UpdateSuspect
   | DropSuspects
-  | ReportTimeout
   | HealthCommand;
 
 /** The commands that a client sends for a managed instance, apart from its deregistration. */

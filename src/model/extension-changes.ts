@@ -2,12 +2,14 @@
  * Pure functions that compute an instance's extension after a change. The state machine applies
  * them, and members use them to recognize a request that would change nothing.
  */
-import type {
-  CheckDefinition,
-  CheckResult,
-  CheckSpec,
-  HealthCheck,
-  Maintenance,
+import {
+  type CheckDefinition,
+  type CheckResult,
+  type CheckSpec,
+  type HealthCheck,
+  isSameResult,
+  type Maintenance,
+  pickResult,
 } from './health-check.js';
 import { NO_INDEX, type Revision } from './id-types.js';
 import type { CheckWrite, ExtensionSpec, InstanceExtension } from './instance-extension.js';
@@ -100,10 +102,10 @@ export function withoutCheck(
 export function isNewResult(
   extension: InstanceExtension,
   check: HealthCheck,
-  { status, timedOut }: CheckResult,
+  result: CheckResult,
 ): boolean {
   const isFirst = extension.writes?.get(check.id)?.hasResult === false;
-  return isFirst || status !== check.status || timedOut !== check.timedOut;
+  return isFirst || !isSameResult(check, result);
 }
 
 /** Records a result. One that is not new only advances the check's revision. */
@@ -176,10 +178,10 @@ function storeCheck(
 
 function toHealthCheck(
   { id, kind }: Pick<HealthCheck, 'id' | 'kind'>,
-  { status, output, timedOut }: CheckResult,
+  result: CheckResult,
   since: number,
 ): HealthCheck {
-  return { id, kind, status, output, ...(timedOut && { timedOut }), since };
+  return { id, kind, ...pickResult(result), since };
 }
 
 function getSince(previous: HealthCheck | undefined, result: CheckResult, stamp: Stamp): number {

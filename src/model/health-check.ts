@@ -26,6 +26,26 @@ export interface CheckResult {
    * at fault, so the instance can become a suspect.
    */
   readonly timedOut?: true;
+  /**
+   * Set on a critical result if a probe could not connect for another reason than a timeout: the
+   * connection was refused, or the host name is unknown.
+   */
+  readonly connectFailed?: true;
+}
+
+/** Returns whether the result shows no sign of life from the check's target. */
+export function hasNoResponse({ timedOut, connectFailed }: CheckResult): boolean {
+  return timedOut === true || connectFailed === true;
+}
+
+/** Returns whether two results mean the same. Their output does not count. */
+export function isSameResult(a: CheckResult, b: CheckResult): boolean {
+  return a.status === b.status && a.timedOut === b.timedOut && a.connectFailed === b.connectFailed;
+}
+
+/** Copies only the fields of a result from a larger object. */
+export function pickResult({ status, output, timedOut, connectFailed }: CheckResult): CheckResult {
+  return { status, output, ...(timedOut && { timedOut }), ...(connectFailed && { connectFailed }) };
 }
 
 /** A check and its current result, as the instance's owner reports it. */

@@ -141,6 +141,7 @@ function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
     output: message.output,
     since: message.since,
     ...(message.timedOut && { timedOut: true as const }),
+    ...(message.connectFailed && { connectFailed: true as const }),
   };
 }
 

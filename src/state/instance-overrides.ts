@@ -94,6 +94,12 @@ export class OverrideTable extends PathTable<OverrideRecord> {
   }
 }
 
+/** Returns whether an operator has deregistered the id and still blocks it from registering. */
+export function isBlocked(override: Override | undefined, time: number): override is Override {
+  if (override?.action !== 'deregister') return false;
+  return override.until === 0 || override.until > time;
+}
+
 function toInstanceOverride({ service, id, override }: OverrideRow): InstanceOverride {
   return { service, id, override };
 }

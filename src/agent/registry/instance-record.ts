@@ -13,7 +13,7 @@ import {
   withMaintenance,
   withResult,
 } from '../../model/extension-changes.js';
-import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import { type CheckResult, type CheckSpec, pickResult } from '../../model/health-check.js';
 import { asRevision, NO_INDEX } from '../../model/id-types.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
@@ -54,8 +54,7 @@ export function fromDefinition(
 ): InstanceRecord {
   // `applyExtensionSpec` keeps the result of every kind of check except that of a command.
   const keepResult = (check: CheckSpec): CheckSpec => {
-    const { status, output } = findCheck(previous?.extension, check.id) ?? check;
-    return { ...check, status, output };
+    return { ...check, ...pickResult(findCheck(previous?.extension, check.id) ?? check) };
   };
   const extensionSpec = { checks: checks.map(keepResult), ...(protocolData && { protocolData }) };
   return {
@@ -82,7 +81,7 @@ export function recordResult(
 /** Returns the record with all its checks critical and without a result. */
 export function resetChecks(record: InstanceRecord, output: string, time: number): InstanceRecord {
   const extensionSpec = toExtensionSpec(record.extension);
-  const checks = extensionSpec.checks.map(({ timedOut: _, ...check }) => {
+  const checks = extensionSpec.checks.map(({ timedOut: _, connectFailed: __, ...check }) => {
     return { ...check, status: 'critical' as const, output };
   });
   const extension = applyExtensionSpec(undefined, { ...extensionSpec, checks }, toStamp(time));

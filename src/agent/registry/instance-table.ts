@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import { getMaintenanceReason } from '../../model/extension-changes.js';
-import type { CheckResult } from '../../model/health-check.js';
+import { type CheckResult, pickResult } from '../../model/health-check.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { InstanceChecks } from './instance-checks.js';
@@ -230,8 +230,8 @@ export class InstanceTable {
       port: spec.port,
       address: spec.address || this.#deps.context.settings.address,
       zone: spec.zone || undefined,
-      checks: extension.health.checks.map(({ id, kind, status, output }) => {
-        return { id, kind, status, output };
+      checks: extension.health.checks.map((check) => {
+        return { id: check.id, kind: check.kind, ...pickResult(check) };
       }),
       protocolData: extension.protocolData,
       maintenance: getMaintenanceReason(extension, 'instance') ?? this.#hostMaintenance,

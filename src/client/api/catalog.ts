@@ -66,6 +66,10 @@ export interface CheckUpdate {
   readonly status: CheckStatus;
   /** Describes the result, in at most 4096 bytes. Every reader of the service can see it. */
   readonly output?: string | undefined;
+  /** True if it is critical because there was no response. The instance can become a suspect. */
+  readonly timedOut?: boolean | undefined;
+  /** True if it is critical because a connection was refused, or a host name is unknown. */
+  readonly connectFailed?: boolean | undefined;
 }
 
 /** Options for `Client.register`. The address and port are usually taken from the server. */

@@ -273,7 +273,9 @@ export class Connection {
   /** Sends pending operations and session heartbeats until the stream signals backpressure. */
   #send(nowMs: number): void {
     const { sessionManager } = this;
-    const bookmarkOnTouch = sessionManager.config.isForRegistrations === true;
+    const { isForRegistrations, isResumable, graceMs } = sessionManager.config;
+    const bookmarkOnTouch = isForRegistrations === true;
+    const outlivesClient = isResumable === true && graceMs === 0;
     while (this.#stream.canSend) {
       const operations = this.#takeNextOperations(nowMs);
       const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
@@ -284,6 +286,7 @@ export class Connection {
         ackedSeq,
         touch,
         ...(bookmarkOnTouch && { bookmarkOnTouch }),
+        ...(outlivesClient && { outlivesClient }),
         // A client that only watches has no session that could carry its label.
         ...(operations.some(({ watch }) => watch !== undefined) && { label: this.#options.label }),
       });

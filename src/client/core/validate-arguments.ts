@@ -290,6 +290,8 @@ const OPTIONS_BY_CALL = {
     kind: true,
     status: true,
     output: true,
+    timedOut: true,
+    connectFailed: true,
   } satisfies OptionSchemaFor<api.CheckUpdate>,
   'target of register': {
     ...REGISTRATION_FIELD_SCHEMA,

@@ -28,11 +28,12 @@ function toObjects(value: unknown): JsonObject[] {
 }
 
 function parseCachedCheck(json: JsonObject): HealthCheck[] {
-  const { id, kind, status, output, since, timedOut } = json;
+  const { id, kind, status, output, since } = json;
   if (typeof id !== 'string' || typeof since !== 'number' || typeof output !== 'string') return [];
-  const check = parseCheck({ id, kind: String(kind), status: String(status), output });
+  const flags = { timedOut: json.timedOut === true, connectFailed: json.connectFailed === true };
+  const check = parseCheck({ id, kind: String(kind), status: String(status), output, ...flags });
   if (check instanceof RollcallError) return [];
-  return [{ ...check, since, ...(timedOut === true && { timedOut }) }];
+  return [{ ...check, since }];
 }
 
 function parseMaintenance({ scope, reason }: JsonObject): Maintenance[] {

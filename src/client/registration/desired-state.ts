@@ -10,7 +10,7 @@ import { type CheckInput, parseCheck, parseChecks } from '../../catalog/reported
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import { isWildcard } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
-import type { CheckReport } from '../../model/health-check.js';
+import { type CheckReport, isSameResult } from '../../model/health-check.js';
 import { type InstanceSpec, pickRegistrationFields } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 import { TEXT_BYTES_MAX } from '../../model/limits.js';
@@ -120,7 +120,7 @@ export function withCheckResult(state: DesiredState, input: CheckInput): Desired
   const previous = state.checks.find(({ id }) => id === input.id);
   const result = parseCheck(input, previous?.kind);
   if (result instanceof RollcallError) throw result;
-  if (previous?.status === result.status && previous.kind === result.kind) return state;
+  if (previous?.kind === result.kind && isSameResult(previous, result)) return state;
   const checks =
     previous === undefined
       ? parseCheckResults([...state.checks, result])

@@ -8,7 +8,7 @@ import {
   instancePath,
 } from '../../codec/instance.js';
 import { applyUnmanagedSpec, getMaintenanceReason } from '../../model/extension-changes.js';
-import type { CheckReport } from '../../model/health-check.js';
+import { type CheckReport, pickResult } from '../../model/health-check.js';
 import { asRevision } from '../../model/id-types.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
 import { toClientExtension, toHealthSpec } from '../../model/instance-extension.js';
@@ -58,7 +58,7 @@ export async function adoptInstance(
 function isCurrent({ data, extension }: TreeNode, { spec, checks, maintenance }: InstanceWrite) {
   const decode = (bytes: Uint8Array) => decodeSpec(spec.service, spec.id, bytes);
   const summarize = (reports: readonly CheckReport[]) =>
-    new Map(reports.map(({ id, kind, status }) => [id, [kind, status]]));
+    new Map(reports.map((check) => [check.id, [check.kind, { ...pickResult(check), output: '' }]]));
   return (
     maintenance === getMaintenanceReason(extension, 'instance') &&
     isDeepStrictEqual(decode(data), decode(encodeInstance(spec))) &&

@@ -8,7 +8,13 @@ import { inspect } from 'node:util';
 import type { Random } from '../../lib/environment.js';
 import { systemRandom } from '../../lib/system-random.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import type { CheckKind, CheckReport, CheckResult, CheckStatus } from '../../model/health-check.js';
+import {
+  type CheckKind,
+  type CheckReport,
+  type CheckResult,
+  isSameResult,
+  pickResult,
+} from '../../model/health-check.js';
 import type { CheckFunction, PeriodicCheck } from '../../model/periodic-check.js';
 import {
   abandonOnAbort,
@@ -44,7 +50,7 @@ interface WriteResult {
 /** The registration that receives the results. */
 export interface CheckSink {
   reportCheck(
-    check: Omit<CheckReport, 'timedOut'>,
+    check: CheckReport,
     options: WriteOptions & { readonly isPeriodic: true },
   ): Promise<WriteResult>;
   /** Changes the instance's own state to UP, if it is still STARTING. */
@@ -71,8 +77,8 @@ interface MonitoredCheck {
   readonly run: Check;
   readonly tracker: HealthStateTracker;
   readonly failuresBeforeCritical: number;
-  /** The status that the cluster confirmed. Undefined before that, and after a failed write. */
-  reportedStatus?: CheckStatus | undefined;
+  /** The result that the cluster confirmed. Undefined before that, and after a failed write. */
+  reported?: CheckResult | undefined;
   /**
    * The output of the latest result, and how often it was repeated. It can change while the status
    * does not, for example from "connection refused" to a persistent 404.
@@ -113,7 +119,7 @@ export class CheckMonitor {
   }
 
   /** The checks that have a status, for a registration that is about to be made. */
-  get reports(): Omit<CheckReport, 'timedOut'>[] {
+  get reports(): CheckReport[] {
     return this.#checks.flatMap((check) => toReport(check) ?? []);
   }
 
@@ -178,7 +184,7 @@ export class CheckMonitor {
   #logNewFailure(check: MonitoredCheck, { status, output }: CheckResult): void {
     check.repeatCount = output === check.latestOutput ? check.repeatCount + 1 : 1;
     check.latestOutput = output;
-    if (status !== 'critical' || check.reportedStatus !== 'critical') return;
+    if (status !== 'critical' || check.reported?.status !== 'critical') return;
     if (check.repeatCount < check.failuresBeforeCritical || output === check.loggedOutput) return;
     check.loggedOutput = output;
     this.#options.log('warn', `is still ${this.state}: ${describeResult(toReport(check)!)}`);
@@ -204,7 +210,8 @@ export class CheckMonitor {
     const { state } = this;
     const changes = this.#checks.flatMap((check) => {
       const report = toReport(check);
-      return report && report.status !== check.reportedStatus ? [{ check, report }] : [];
+      const isReported = report && check.reported && isSameResult(report, check.reported);
+      return report && !isReported ? [{ check, report }] : [];
     });
     const endsStartup = state !== 'STARTING' && !this.#isMarkedStarted;
     if (changes.length === 0 && !endsStartup) return;
@@ -214,9 +221,9 @@ export class CheckMonitor {
     try {
       // All results are handed over at once. The registration keeps them even if a write fails.
       const writes = changes.map(async ({ check, report }) => {
-        check.reportedStatus = undefined;
+        check.reported = undefined;
         const { revision } = await sink.reportCheck(report, { ...writeOptions, isPeriodic: true });
-        check.reportedStatus = report.status;
+        check.reported = report;
         check.loggedOutput = report.output;
         return revision;
       });
@@ -239,7 +246,7 @@ export class CheckMonitor {
 
 function toReport({ options, kind, tracker }: MonitoredCheck) {
   const { result } = tracker;
-  return result && { id: options.id, kind, status: result.status, output: result.output };
+  return result && { id: options.id, kind, ...pickResult(result) };
 }
 
 function describeResult({ id, status, output }: CheckReport): string {

@@ -16,7 +16,8 @@ type GrpcTarget = Extract<ProbeTarget, { readonly kind: 'grpc' }>;
 /** TLS does not allow an IP address as the server name, and grpc-js always sends one. */
 const PLACEHOLDER_SERVER_NAME = 'unnamed.invalid';
 /** grpc-js reports the error of a connection attempt only as text. */
-const CONNECT_ERROR_PATTERN = /\bconnect (ETIMEDOUT|EHOSTUNREACH|EHOSTDOWN|ENETUNREACH)\b/;
+const CONNECT_ERROR_PATTERN =
+  /\bconnect (ETIMEDOUT|EHOSTUNREACH|EHOSTDOWN|ENETUNREACH|EINVAL|EACCES|EPERM|ECONNREFUSED)\b/;
 
 export async function probeGrpc(
   target: GrpcTarget,

@@ -17,13 +17,16 @@ const NO_RESPONSE_MESSAGES: Readonly<Record<string, string>> = {
   EHOSTUNREACH: 'no route to host',
   EHOSTDOWN: 'no route to host',
   ENETUNREACH: 'no route to host',
+  // Linux reports these for a blackhole route, a prohibited route and a local firewall.
+  EINVAL: 'no route to host',
+  EACCES: 'no route to host',
+  EPERM: 'no route to host',
   ETIMEDOUT: 'timed out',
   ETIMEOUT: 'host name lookup timed out',
 };
 
-const FAILURE_MESSAGES: Readonly<Record<string, string>> = {
+const CONNECT_FAILURE_MESSAGES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
-  ECONNRESET: 'connection reset',
   ENOTFOUND: 'unknown host name',
   EAI_AGAIN: 'host name lookup failed',
 };
@@ -72,5 +75,7 @@ async function probeTcp(
 function toFailure({ code = '', message }: NodeJS.ErrnoException): CheckResult {
   const noResponse = NO_RESPONSE_MESSAGES[code];
   if (noResponse !== undefined) return { status: 'critical', output: noResponse, timedOut: true };
-  return createResult('critical', FAILURE_MESSAGES[code] ?? (message || code));
+  const output = CONNECT_FAILURE_MESSAGES[code];
+  if (output !== undefined) return { status: 'critical', output, connectFailed: true };
+  return createResult('critical', code === 'ECONNRESET' ? 'connection reset' : message || code);
 }

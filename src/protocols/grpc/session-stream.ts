@@ -69,6 +69,8 @@ export class SessionStream extends AttachedCall {
   readonly #acks = new AckValidator();
   #operationsSinceRead = 0;
   #lastCompletedWrites = 0;
+  /** If true, the leader is not notified when the client closes the stream. */
+  #outlivesClient = false;
 
   constructor(context: GrpcContext, call: Call) {
     super(context, call, { ordered: true, followsMembers: true, protocol: 'sdk' });
@@ -116,6 +118,7 @@ export class SessionStream extends AttachedCall {
   #receive(frame: wire.StreamRequest | MalformedRequest): void {
     if (frame instanceof MalformedRequest) return this.fail(frame.error);
     if (frame.leaving) return this.#onEnd('local');
+    this.#outlivesClient ||= frame.outlivesClient;
     if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
     if (Buffer.byteLength(frame.label) > SESSION_LABEL_BYTES_MAX)
@@ -286,7 +289,7 @@ export class SessionStream extends AttachedCall {
   }
 
   protected override close(reason: 'peerClosed' | 'local'): boolean {
-    if (!super.close(reason)) return false;
+    if (!super.close(this.#outlivesClient ? 'local' : reason)) return false;
     this.context.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
     return true;

@@ -75,12 +75,6 @@ const IDLE_PAUSES = 10;
  * as timed out by then, its session survived and the entry is dropped.
  */
 const PROPOSAL_MS_MAX = 30_000;
-/**
- * How long to wait after a session renewal before treating it as a successful health probe. A
- * member also renews an instance's session just before reporting a probe timeout, so a renewal
- * alone proves nothing.
- */
-const PROBE_REPORT_MS = 1_000;
 
 export interface SuspectMonitorDeps {
   readonly state: State;
@@ -105,11 +99,6 @@ interface Hold {
   readonly reason: 'cut' | 'probe' | 'recovery';
   readonly since: Instant;
   readonly timeoutMs: number;
-  /**
-   * Time since which other instances of the service appear to respond to health probes again. Used
-   * only when `reason` is `probe`.
-   */
-  servedAt?: number | undefined;
 }
 
 interface TimeoutProposal {
@@ -454,25 +443,15 @@ export class SuspectMonitor {
 
   /** Releases the holds of timed-out checks once other instances are known to be responsive. */
   #releaseProbeHolds(service: ServiceSnapshot, holds: readonly [string, SuspectTimer][]): void {
-    const { state, sessions, checks } = this.#deps;
+    const { checks } = this.#deps;
     const latestTimeoutAt = holds.reduce(
       (latestTime, [, timer]) => Math.max(latestTime, timer.timedOutAt),
       0,
     );
-    const isSilent = ({ owner, path }: ServiceMember) =>
-      (sessions.getLastTouchTime(owner) ?? latestTimeoutAt) < latestTimeoutAt ||
-      checks.isUnresponsiveSince(path, latestTimeoutAt);
+    // The leader does not see the steady results of checks that sessions run.
+    const isSilent = ({ path }: ServiceMember) => checks.isUnresponsiveSince(path, latestTimeoutAt);
     const { servedForAnySide } = this.#predictServed(service, isSilent);
-    for (const [path, timer] of holds) {
-      const servedAt = servedForAnySide.has(path)
-        ? undefined
-        : (timer.hold!.servedAt ?? sessions.now);
-      timer.hold!.servedAt = servedAt;
-      // The reports of managed checks carry their result, so there is nothing to wait for.
-      const isManaged = state.tree.extensions.get(path)?.owner !== undefined;
-      const waitMs = isManaged ? 0 : PROBE_REPORT_MS;
-      if (servedAt !== undefined && servedAt + waitMs <= sessions.now) timer.hold = undefined;
-    }
+    for (const [path, timer] of holds) if (!servedForAnySide.has(path)) timer.hold = undefined;
   }
 
   #hasSilentInstance({ path }: ServiceSnapshot): boolean {

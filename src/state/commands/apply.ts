@@ -53,7 +53,7 @@ import {
   applyReview,
   applyRevoke,
 } from './session.js';
-import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './suspect-instances.js';
+import { applyDropSuspects, applyUpdateSuspect } from './suspect-instances.js';
 import { applyTransact } from './transact.js';
 
 interface CommandHandler<Body> {
@@ -140,10 +140,6 @@ const COMMAND_HANDLERS: {
     },
   },
   updateSuspect: { authorize: requireLeader, apply: applyUpdateSuspect },
-  reportTimeout: {
-    authorize: requireGrant('register', serviceResource),
-    apply: applyReportTimeout,
-  },
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
   markDigest: { authorize: requireLeader, apply: applyNoop },
   skip: { authorize: allowAll, apply: applyNoop },

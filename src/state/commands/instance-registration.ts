@@ -21,6 +21,7 @@ import { DELETE, type Override, WRITE } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { formatEndpoint } from '../departed-instances.js';
+import { isBlocked } from '../instance-overrides.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
 import {
@@ -32,6 +33,7 @@ import {
   isReregistration,
 } from './managed-instances.js';
 import { checkCreatePath, ensureService } from './service-nodes.js';
+import { changeHealth, getOwnData } from './suspect-instances.js';
 
 export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
@@ -107,12 +109,15 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
     context.checkQuota(path, body.data.length - node.dataLength);
   if (rejection !== undefined) return rejection;
   const extension = buildUpdatedExtension(body, path, context);
-  if (extension === undefined) return { type: 'set', stat: context.setData(node, body.data) };
-  if ('type' in extension) return extension;
-  context.setExtension(node, extension);
+  if (extension !== undefined && 'type' in extension) return extension;
+  const hasSameData = isSameData(getOwnData(node, context.state), body.data);
   // A change of health alone leaves the node's version, so that it does not wake ZooKeeper clients.
-  if (isSameData(node.data, body.data)) context.emit('healthChanged', node, 'client');
-  else context.setData(node, body.data);
+  if (extension !== undefined && hasSameData) changeHealth(node, extension, context);
+  // A write that changes nothing must not end a suspect.
+  else if (!hasSameData || context.state.suspects.get(path) === undefined) {
+    if (extension !== undefined) context.setExtension(node, extension);
+    context.setData(node, body.data);
+  }
   return { type: 'set', stat: node.stat };
 }
 
@@ -238,12 +243,6 @@ function isOwnedBySender(node: NodeRecord, context: ApplyContext): boolean {
  */
 function isOwnershipWaived(node: NodeRecord, context: ApplyContext): boolean {
   return node.owner === NO_SESSION || context.envelope.session === NO_SESSION;
-}
-
-/** Returns whether an operator has deregistered the id and still blocks it from registering. */
-export function isBlocked(override: Override | undefined, time: number): override is Override {
-  if (override?.action !== 'deregister') return false;
-  return override.until === 0 || override.until > time;
 }
 
 function describeBlock({ actor, reason, until }: Override, time: number): string {

@@ -10,19 +10,13 @@ import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import {
   decodeSpec,
   deriveState,
-  instancePath,
   isInstancePath,
   isServicesRoot,
   markAsSuspect,
   servicePath,
 } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
-import type {
-  DropSuspects,
-  ExpireSession,
-  ReportTimeout,
-  UpdateSuspect,
-} from '../../model/command.js';
+import type { DropSuspects, ExpireSession, UpdateSuspect } from '../../model/command.js';
 import type { DoneOutcome, RejectedOutcome, RemovedOutcome } from '../../model/command-outcome.js';
 import type { TreeEvent } from '../../model/event.js';
 import { findCheck } from '../../model/extension-changes.js';
@@ -32,11 +26,12 @@ import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js'
 import { DELETE } from '../../model/node.js';
 import { comparePaths, parentPath } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { isBlocked } from '../instance-overrides.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import { createPlaceholderSession, endSessionKeepingInstances } from '../placeholder-sessions.js';
 import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
-import { isBlocked } from './instance-registration.js';
+import type { TreeState } from '../state-tables.js';
 
 /**
  * Ends a session that timed out. Its service instances are tracked as suspects, because they may
@@ -70,33 +65,9 @@ export function timeOutSession(
 }
 
 /**
- * Applies a report that an instance's health probe timed out. The instance stays in the catalog,
- * marked as suspect (possibly still alive), until the leader decides whether to keep serving it.
- */
-export function applyReportTimeout(
-  body: ReportTimeout,
-  context: ApplyContext,
-): DoneOutcome | RejectedOutcome {
-  const path = instancePath(body.service, body.id);
-  const node = context.state.nodes.get(path);
-  if (node === undefined) return rejected('NO_NODE', path);
-  if (context.session === undefined || node.owner !== context.session.id)
-    return rejected('DENIED', path);
-  const spec = decodeSpec(body.service, body.id, node.data);
-  if (spec?.state !== 'UP' || spec.suspect === true) return DONE;
-  // Check now that the instance's JSON still fits the node size limit when marked DOWN, because it
-  // is written that way if the leader later stops serving the instance.
-  const downData = markAsSuspect(node.data, { state: 'DOWN' });
-  if (downData === undefined) return DONE;
-  const listedData = beginSuspect(node, { source: 'probe', timeoutMs: body.timeoutMs }, context);
-  context.setData(node, listedData ?? downData, 'loss');
-  return DONE;
-}
-
-/**
  * Replaces an instance's extension and emits one event. A check that times out makes an otherwise
- * healthy managed instance a suspect, until none of its checks is timed out any more or a failing
- * one times out.
+ * healthy instance a suspect, whoever runs the check, until none of its checks is timed out any more
+ * or a failing one times out.
  */
 export function changeHealth(
   node: NodeRecord,
@@ -106,9 +77,9 @@ export function changeHealth(
   const { suspects, extensions } = context.state;
   const previous = extensions.get(node.path);
   const row = suspects.get(node.path);
-  const timeoutMs = getExceededTimeoutMs(extension);
+  const timeoutMs = getExceededTimeoutMs(extension, context.state.ownerOf(node));
   context.setExtension(node, extension);
-  if (row?.source === 'probe' && extension.owner !== undefined && timeoutMs === undefined) {
+  if (row?.source === 'probe' && timeoutMs === undefined) {
     // This write ends the suspect, as any write of a client does (`endObsoleteSuspects`).
     context.setData(node, row.data);
     return;
@@ -126,10 +97,22 @@ export function changeHealth(
   else context.setData(node, data, 'loss');
 }
 
-/** Returns the TTL of a check that has timed out, if the cluster times that check. */
-function getExceededTimeoutMs({ health, definitions }: InstanceExtension): number | undefined {
-  const check = health.checks.find(({ id, timedOut }) => timedOut && definitions.has(id));
-  return check && definitions.get(check.id)!.ttlMs;
+/**
+ * Returns the time within which the instance is expected to report, or undefined if none of its
+ * checks has timed out. The cluster does not know the interval of a check that a session runs.
+ */
+function getExceededTimeoutMs(
+  { health, definitions }: InstanceExtension,
+  session: SessionRecord | undefined,
+): number | undefined {
+  const check = health.checks.find(({ timedOut }) => timedOut);
+  return check && (definitions.get(check.id)?.ttlMs ?? session?.timeoutMs ?? 0);
+}
+
+/** Returns the data that the instance's owner wrote, without the marker of a timed-out check. */
+export function getOwnData(node: NodeRecord, { suspects }: TreeState): Uint8Array {
+  const row = suspects.get(node.path);
+  return row?.source === 'probe' ? row.data : node.data;
 }
 
 function hasFailingCheckTimedOut(
@@ -157,16 +140,17 @@ function beginSuspect(
   context: ApplyContext,
 ): Uint8Array | undefined {
   const { state, revision, time } = context;
-  const { path, data, access } = node;
+  const { path, access } = node;
+  const data = getOwnData(node, state);
   const extension = state.extensions.get(path);
-  const { identities } = extension?.owner ?? state.ownerOf(node)!;
+  const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
   const saved = { path, data, ...(source === 'session' && extension && { extension }) };
   if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   if (!isStillAuthorized({ path, identities, claimRevision }, context)) return undefined;
-  const markedData = markAsSuspect(data, { source });
+  const markedData = markAsSuspect(data, source);
   if (markedData === undefined) return undefined;
   const acl = access.entries;
   const row = { ...saved, source, revision, time, timeoutMs, claimRevision, acl, identities };
@@ -207,7 +191,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { path, source, acl, identities } = row;
   const { nodes, overrides } = context.state;
   const node = nodes.get(path);
-  const data = markAsSuspect(row.data, { source });
+  const data = markAsSuspect(row.data, source);
   if (data === undefined || !isStillAuthorized(row, context)) return false;
   if (node !== undefined) {
     if (source === 'probe') context.setData(node, data, 'loss');
@@ -233,11 +217,8 @@ function unlistSuspect({ path, source, data }: SuspectRow, context: ApplyContext
   const node = context.state.nodes.get(path);
   if (node === undefined) return;
   if (source === 'session') context.delete(node, 'loss');
-  else if (isListed(node)) {
-    // A managed instance is DOWN without a marker, because its check is critical.
-    const isManaged = context.state.extensions.get(path)?.owner !== undefined;
-    context.setData(node, isManaged ? data : markAsSuspect(data, { state: 'DOWN' })!, 'loss');
-  }
+  // Without the marker, the check that timed out makes the instance DOWN.
+  else if (isListed(node)) context.setData(node, data, 'loss');
 }
 
 export function isListed({ data }: Pick<NodeRecord, 'data'>): boolean {
@@ -278,7 +259,7 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   if (row?.revision === context.revision) return;
   if (type !== 'deleted' && sessions.get(stat.owner)?.placeholderKind === 'loss') return;
   // Advancing a node's version leaves the marker in its data, and only the row can remove that.
-  if (row !== undefined && type === 'changed' && event.extension?.owner && isListed(event)) return;
+  if (row?.source === 'probe' && type === 'changed' && isListed(event)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
   for (const sameAddressSuspect of suspects.findByAddress(event))

@@ -93,7 +93,7 @@ export function suspectNode(id: string, fields?: Partial<InstanceSpec>): wire.No
 /** Builds the node of a listed suspect instance whose session timed out. */
 export function timedOutSuspectNode(id: string): wire.Node {
   const baseNode = node(id);
-  return { ...baseNode, data: markAsSuspect(baseNode.data, { source: 'session' })! };
+  return { ...baseNode, data: markAsSuspect(baseNode.data, 'session')! };
 }
 
 export const suspectNodes = (ids: string): wire.Node[] => [...ids].map((id) => suspectNode(id));

@@ -175,6 +175,7 @@ const anyDefinition: fc.Arbitrary<CheckDefinition> = fc.record(
 const anyCheckResult: fc.Arbitrary<CheckResult> = fc.oneof(
   fc.record({ status: fc.constantFrom(...CHECK_STATUSES), output: text }),
   text.map((output) => ({ status: 'critical', output, timedOut: true }) as const),
+  text.map((output) => ({ status: 'critical', output, connectFailed: true }) as const),
 );
 const anyCheckSpec: fc.Arbitrary<CheckSpec> = fc
   .tuple(
@@ -283,12 +284,6 @@ const anyMaintenanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
     path: anyPath,
     revision,
     action: fc.constantFrom('list', 'unlist', 'end' as const),
-  }),
-  fc.record({
-    kind: fc.constant('reportTimeout' as const),
-    service: anyName,
-    id: anyName,
-    timeoutMs: fc.integer({ min: 2000, max: 600_000 }),
   }),
 );
 

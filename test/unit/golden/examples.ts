@@ -463,7 +463,6 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     revision: toRevision(60),
     action: 'unlist',
   },
-  'a probe timeout': { kind: 'reportTimeout', service: 'web', id: 'vm-1-80', timeoutMs: 15_000 },
   'a word against suspects': {
     kind: 'dropSuspects',
     service: 'web',

@@ -114,7 +114,7 @@ test('everything that a member writes to disk matches the golden files byte for 
  * Number of command kinds in the first release. A member of that release stops when it reads any
  * other kind.
  */
-const FIRST_RELEASE_KIND_COUNT = 42;
+const FIRST_RELEASE_KIND_COUNT = 41;
 
 test('every new command kind declares its version in model/cluster-version.ts and has an example in examples.ts', () => {
   const kindsWithExample = new Set(Object.values(BODIES).map(({ kind }) => kind));

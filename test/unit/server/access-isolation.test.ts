@@ -74,7 +74,6 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     revision: FIRST_REVISION,
     action: 'end',
   },
-  reportTimeout: { kind: 'reportTimeout', ...INSTANCE_KEY, timeoutMs: 10_000 },
   dropSuspects: { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO },
   putCheck: { kind: 'putCheck', ...REGISTRATION, check: { id: 'db', kind: 'custom', ...RESULT } },
   removeCheck: { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },

@@ -17,6 +17,7 @@ export interface ReferenceNode {
   address: string;
   acl: readonly AclEntry[];
   aclVersion: number;
+  hasTimedOutCheck?: boolean | undefined;
 }
 
 /** Returns the initial state of a node that is created at the given revision. */
@@ -54,7 +55,8 @@ export interface ReferenceSession {
   isPlaceholder?: boolean;
 }
 
-export interface ReferenceSuspect extends Pick<ReferenceNode, 'data' | 'address' | 'acl'> {
+export interface ReferenceSuspect
+  extends Pick<ReferenceNode, 'data' | 'address' | 'acl' | 'hasTimedOutCheck'> {
   source: 'session' | 'probe';
   revision: number;
 }
@@ -64,14 +66,9 @@ export function parseData(data: string): Record<string, unknown> {
   return JSON.parse(Buffer.from(data.split(',').map(Number)).toString());
 }
 
-/**
- * Returns the data of a listed suspect or, with `down`, of an unlisted suspect whose probe timed
- * out.
- */
-export function toSuspectData(data: string, variant: ReferenceSuspect['source'] | 'down'): string {
-  const suspectFields =
-    variant === 'down' ? { state: 'DOWN', timedOut: true } : { suspect: variant };
-  const json = { ...parseData(data), enabled: false, ...suspectFields };
+/** Returns the data of a listed suspect. */
+export function toSuspectData(data: string, source: ReferenceSuspect['source']): string {
+  const json = { ...parseData(data), enabled: false, suspect: source };
   return String(new Uint8Array(Buffer.from(JSON.stringify(json))));
 }
 

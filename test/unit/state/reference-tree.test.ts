@@ -102,7 +102,7 @@ function actualNodes(driver: Driver) {
 
 function referenceNodes(reference: ReferenceTree) {
   return [...reference.nodes]
-    .map(([path, { address: _, ...node }]) => ({
+    .map(([path, { address: _, hasTimedOutCheck: __, ...node }]) => ({
       path,
       ...node,
       childCount: reference.childrenOf(path).length,

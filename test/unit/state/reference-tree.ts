@@ -160,7 +160,7 @@ export class ReferenceTree {
         if (body.action === 'unlist') this.#unlist(body.path);
         else if (body.action === 'end' || !this.#list(body.path)) this.#endSuspect(body.path);
         return 'done';
-      case 'reportTimeout':
+      case 'putCheck':
         return this.#reportTimeout(`/services/${body.service}/${body.id}`, session);
       case 'dropSuspects': {
         const service = this.nodes.get(`/services/${body.service}`);
@@ -336,7 +336,8 @@ export class ReferenceTree {
     const { version } = node;
     const hasPermission = (bit: number) => this.#hasPermission(node, bit);
     const result = advanceCounters(node, op, { revision: this.#revision, hasPermission });
-    if (node.version > version && !this.#isHeldByPlaceholder(op.path))
+    const isListed = node.address !== '' && parseData(node.data).suspect !== undefined;
+    if (node.version > version && !isListed && !this.#isHeldByPlaceholder(op.path))
       this.#clearSuspectsFor(op.path);
     return result;
   }
@@ -375,6 +376,7 @@ export class ReferenceTree {
       owner,
       kind,
       version: current.version + 1,
+      hasTimedOutCheck: false,
     };
     Object.assign(current, claim, { data: String(body.data), modifyRevision: this.#revision });
     this.#clearSuspectsFor(path);
@@ -479,7 +481,7 @@ export class ReferenceTree {
         ([path, { owner, address }]) =>
           owner === session && address && this.#areSuspectsEnabled(path),
       )
-      .map(([path, node]) => [path, this.#toSuspect(node, 'session')]);
+      .map(([path]) => [path, this.#toSuspect(path, 'session')]);
   }
 
   #areSuspectsEnabled(instance: string): boolean {
@@ -487,11 +489,11 @@ export class ReferenceTree {
     return !Buffer.from(data.split(',').map(Number)).includes('"suspectTimeoutMs":"0"');
   }
 
-  #toSuspect(
-    { data, address, acl }: ReferenceNode,
-    source: ReferenceSuspect['source'],
-  ): ReferenceSuspect {
-    return { data, address, acl, source, revision: this.#revision };
+  #toSuspect(path: string, source: ReferenceSuspect['source']): ReferenceSuspect {
+    const node = this.nodes.get(path)!;
+    const { address, acl, hasTimedOutCheck } = node;
+    const { data } = this.suspects.get(path) ?? node;
+    return { data, address, acl, hasTimedOutCheck, source, revision: this.#revision };
   }
 
   #suspectsOf(service: string): string[] {
@@ -522,22 +524,30 @@ export class ReferenceTree {
   #reportTimeout(path: string, session: number): string {
     const node = this.nodes.get(path);
     if (node === undefined) return 'NO_NODE';
-    if (session === 0 || node.owner !== session) return 'DENIED';
-    if (node.address === '' || parseData(node.data).enabled === false) return 'done';
-    if (this.#areSuspectsEnabled(path)) this.suspects.set(path, this.#toSuspect(node, 'probe'));
-    this.#write(path, toSuspectData(node.data, this.#areSuspectsEnabled(path) ? 'probe' : 'down'));
-    return 'done';
+    const isFree = (node.owner === 0 || session === 0) && this.#hasPermission(node, 2);
+    if (!isFree && (session === 0 || node.owner !== session)) return 'DENIED';
+    if (this.#isHeldByPlaceholder(path)) return 'DENIED';
+    const wasHealthy = node.address !== '' && !node.hasTimedOutCheck;
+    node.hasTimedOutCheck = true;
+    if (!wasHealthy || !this.#areSuspectsEnabled(path)) return 'set';
+    this.suspects.set(path, this.#toSuspect(path, 'probe'));
+    this.#write(path, toSuspectData(node.data, 'probe'));
+    return 'set';
   }
 
   #list(path: string): boolean {
-    const { source, data, address, acl } = this.suspects.get(path)!;
+    const { source, data, address, acl, hasTimedOutCheck } = this.suspects.get(path)!;
     const suspectData = toSuspectData(data, source);
     if (source === 'probe') this.#write(path, suspectData);
     if (this.nodes.has(path)) return true;
     const bytes = new Uint8Array(suspectData.split(',').map(Number));
     if (this.#parentOf(path)?.owner !== 0 || this.#exceedsQuota([path], bytes.length)) return false;
     const owner = this.#createPlaceholderSession();
-    this.#add(path, { kind: 'ephemeral', incarnation: owner, address, owner, acl }, bytes);
+    this.#add(
+      path,
+      { kind: 'ephemeral', incarnation: owner, address, owner, acl, hasTimedOutCheck },
+      bytes,
+    );
     return true;
   }
 
@@ -546,7 +556,7 @@ export class ReferenceTree {
     const node = this.nodes.get(path);
     if (node === undefined) return;
     if (suspect.source === 'session') this.#remove(path, 'expired');
-    else if (parseData(node.data).suspect) this.#write(path, toSuspectData(suspect.data, 'down'));
+    else if (parseData(node.data).suspect) this.#write(path, suspect.data);
     this.suspects.set(path, suspect);
   }
 

@@ -187,7 +187,8 @@ const suspectCommand: fc.Arbitrary<CommandBody> = fc.oneof(
 );
 
 function reportTimeout(id: string): CommandBody {
-  return { kind: 'reportTimeout', service: 't', id, timeoutMs: 10_000 };
+  const check = { id: 'c', kind: 'tcp', status: 'critical', output: '', timedOut: true } as const;
+  return { kind: 'putCheck', service: 't', id, incarnation: asRevision(0), check };
 }
 
 const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(

@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { visibleEventType } from '../../../src/model/event.js';
+import type { CheckSpec } from '../../../src/model/health-check.js';
 import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
@@ -29,7 +30,14 @@ import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/
 
 const WEB = '/services/web';
 const A = `${WEB}/a`;
-const REPORT = { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 15_000 } as const;
+const CHECK = { id: 'c', kind: 'tcp', status: 'critical', output: '', timedOut: true } as const;
+const REPORT = {
+  kind: 'putCheck',
+  service: 'web',
+  id: 'a',
+  incarnation: rev(0),
+  check: CHECK,
+} as const;
 const DROP = { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO } as const;
 
 type Suspects = ExpireSession['suspects'];
@@ -176,9 +184,9 @@ it('writes to a timed-out instance that is still listed are denied, because they
   expect(readInstance(driver).suspect).toBe(true);
 });
 
-it('a health probe timeout leaves no suspect record for an instance whose data is too large to be marked DOWN', () => {
+it('a health probe timeout leaves no suspect record for an instance whose data is too large to be marked as a suspect', () => {
   const { driver, sender } = registerInstance();
-  const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
+  const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false };
   const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
   const data = bytes(JSON.stringify({ ...json, pad: 'x'.repeat(padding) }));
   expect(driver.executeForCode({ kind: 'set', path: A, data, version: -1 }, sender)).toBe('set');
@@ -418,7 +426,7 @@ describe('a probe timeout', () => {
     expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
     expect(driver.paths(session)).toEqual([A]);
     expect(driver.tree.members.suspects(WEB)).toMatchObject([
-      { isListed: true, row: { source: 'probe', timeoutMs: 15_000 } },
+      { isListed: true, row: { source: 'probe', timeoutMs: 10_000 } },
     ]);
   });
 
@@ -437,9 +445,12 @@ describe('a probe timeout', () => {
 
   it('a health probe timeout changes nothing for an instance that has already timed out or is DOWN', () => {
     const { driver, sender } = reportProbeTimeout();
-    expect(formatEvents(driver.apply(REPORT, sender))).toEqual([]);
+    const row = driver.tree.members.suspects(WEB)[0]!.row;
+    driver.apply(REPORT, sender);
+    expect(driver.tree.members.suspects(WEB)).toMatchObject([{ isListed: true, row }]);
     update(driver, 'end');
-    expect([formatEvents(driver.apply(REPORT, sender)), suspectStates(driver)]).toEqual([[], []]);
+    driver.apply(REPORT, sender);
+    expect([readInstance(driver).state, suspectStates(driver)]).toEqual(['DOWN', []]);
   });
 
   it('a probe timeout report is rejected from another session, and for an unknown instance', () => {
@@ -459,8 +470,15 @@ describe('a probe timeout', () => {
     const { driver, sender } = reportProbeTimeout();
     const { incarnation } = driver.tree.get(A)!.stat;
     const { data } = register('web', 'a', { port: 1 });
-    driver.execute({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, sender);
-    expect([readInstance(driver).suspect, suspectStates(driver)]).toEqual([undefined, []]);
+    const write = (check: CheckSpec) => {
+      const target = { service: 'web', id: 'a', incarnation };
+      const extension = { checks: [check] };
+      driver.execute({ kind: 'updateInstance', ...target, data, extension }, sender);
+      return [readInstance(driver).suspect, suspectStates(driver)];
+    };
+    expect(write(CHECK)).toEqual([true, ['listed']]);
+    expect(write({ id: 'c', kind: 'tcp', status: 'passing', output: '' })).toEqual([undefined, []]);
+    expect(write(CHECK)).toEqual([true, ['listed']]);
   });
 
   it('closing the session removes an instance that was marked suspect after a health probe timeout', () => {

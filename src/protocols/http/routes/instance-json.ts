@@ -32,8 +32,9 @@ export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string
   return JSON.stringify(fields);
 });
 
-function toCheckFields({ id, kind, status, output, since, timedOut }: HealthCheck): object {
-  return { id, kind, status, output, since, timedOut: timedOut === true };
+function toCheckFields(check: HealthCheck): object {
+  const { id, kind, status, output, since, timedOut = false, connectFailed = false } = check;
+  return { id, kind, status, output, since, timedOut, connectFailed };
 }
 
 /** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */

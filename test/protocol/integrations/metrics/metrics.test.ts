@@ -196,10 +196,7 @@ test('client metrics count a timed-out instance that is still listed as suspect,
   const discovery = await createView(['a']);
   using _ = instrument(discovery, { registry });
   const data = encodeInstance(spec({ service: discovery.service, id: 'b' }));
-  await client.create(
-    instancePath(discovery.service, 'b'),
-    markAsSuspect(data, { source: 'session' })!,
-  );
+  await client.create(instancePath(discovery.service, 'b'), markAsSuspect(data, 'session')!);
   await expect
     .poll(() => scrape(registry, discovery))
     .toEqual(expect.arrayContaining(['instances{state="UP"} 1', 'instances_suspect 1']));

@@ -211,8 +211,6 @@ export class Model {
         return sessions.expire(body, context, knownSessions);
       case 'updateSuspect':
         return suspects.update(body, context);
-      case 'reportTimeout':
-        return suspects.reportTimeout(body, context);
       case 'dropSuspects':
         return suspects.drop(body, context);
       case 'revokeSession':

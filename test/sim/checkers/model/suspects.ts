@@ -1,13 +1,8 @@
 /** The model of the suspect table: how suspects begin, are listed and unlisted, and end. */
 import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
-import {
-  decodeHostPort,
-  decodeSpec,
-  isInstancePath,
-  markAsSuspect,
-} from '../../../../src/codec/instance.js';
+import { decodeHostPort, isInstancePath, markAsSuspect } from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/service-settings.js';
-import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/model/command.js';
+import type { DropSuspects, UpdateSuspect } from '../../../../src/model/command.js';
 import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
@@ -41,8 +36,7 @@ export function begin(
 ): Uint8Array | undefined {
   if (!isInstancePath(path)) return undefined;
   const fields = decodeSettings(context.get(parentPath(path)!)!.data)?.fields ?? {};
-  const listedData =
-    getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, { source });
+  const listedData = getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, source);
   if (listedData !== undefined)
     context.setSuspect({ path, source, revision: context.at.revision, data });
   return listedData;
@@ -61,18 +55,6 @@ export function addPlaceholder({ at: { revision }, state }: ModelApplyContext): 
   return revision;
 }
 
-export function reportTimeout({ service, id }: ReportTimeout, context: ModelApplyContext): Outcome {
-  const node = context.get(`/services/${service}/${id}`);
-  if (node === undefined) return rejection('NO_NODE');
-  if (context.at.session === 0 || node.stat.owner !== context.at.session)
-    return rejection('DENIED');
-  const instance = decodeSpec(service, id, node.data);
-  if (instance?.state !== 'UP' || instance.suspect === true) return DONE;
-  const data = begin(node, 'probe', context) ?? markAsSuspect(node.data, { state: 'DOWN' });
-  if (data !== undefined) context.set(node, data, 'loss');
-  return DONE;
-}
-
 export function update(
   { path, revision, action }: UpdateSuspect,
   context: ModelApplyContext,
@@ -85,7 +67,7 @@ export function update(
 }
 
 function list({ path, source, data }: ModelSuspect, context: ModelApplyContext): boolean {
-  const listedData = markAsSuspect(data, { source })!;
+  const listedData = markAsSuspect(data, source)!;
   const node = context.get(path);
   if (node !== undefined && source === 'probe') context.set(node, listedData, 'loss');
   if (node !== undefined) return true;
@@ -111,8 +93,7 @@ function unlist({ path, source, data }: ModelSuspect, context: ModelApplyContext
   const node = context.get(path);
   if (node === undefined) return;
   if (source === 'session') context.delete(node, 'loss');
-  else if (getListedSource(node.data))
-    context.set(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
+  else if (getListedSource(node.data)) context.set(node, data, 'loss');
 }
 
 function end(suspect: ModelSuspect, context: ModelApplyContext): void {

@@ -101,7 +101,7 @@ class Fixture {
     const tags = { version: fields?.version ?? '' };
     const weight = fields?.weight ?? 100;
     const plainNode = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
-    const suspectMarker = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
+    const suspectMarker = fields?.suspect === 'probe' ? 'probe' : undefined;
     const node = fields?.suspect
       ? { ...plainNode, data: markAsSuspect(plainNode.data, suspectMarker)! }
       : plainNode;
