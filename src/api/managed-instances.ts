@@ -10,6 +10,7 @@ import { NO_AUTHOR } from '../model/audit-records.js';
 import type { ManagedChange } from '../model/command.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../model/errors.js';
 import type { CheckResult, CheckSpec, HealthCheck } from '../model/health-check.js';
+import type { ReportCheck } from '../model/health-commands.js';
 import { asRevision, NO_INDEX } from '../model/id-types.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import type { ExtensionSpec, ManagedFilter, ProtocolData } from '../model/instance-extension.js';
@@ -130,16 +131,18 @@ export class ManagedInstances {
   /**
    * Records a heartbeat or a probe result, and restarts the check's TTL at the leader. Rejects with
    * NO_NODE if there is no such check. A member reports its probes as LOCAL_MEMBER_IDENTITY, and
-   * passes the `incarnation` that it probed.
+   * passes the `incarnation` that it probed and itself as the `source`.
    */
   report(
-    target: InstanceRef & { readonly checkId: string; readonly incarnation?: number },
+    target: InstanceRef &
+      Pick<ReportCheck, 'checkId' | 'source'> & { readonly incarnation?: number },
     result: CheckResult,
     caller: RequestContext,
   ): Promise<void> {
-    const { service, id, checkId } = target;
+    const { service, id, checkId, source } = target;
     const incarnation = asRevision(target.incarnation ?? NO_INDEX);
-    return this.#submit({ kind: 'reportCheck', service, id, incarnation, checkId, result }, caller);
+    const body = { kind: 'reportCheck', service, id, incarnation, checkId, result } as const;
+    return this.#submit({ ...body, ...(source && { source }) }, caller);
   }
 
   /**

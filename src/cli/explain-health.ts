@@ -1,5 +1,5 @@
 /** Explains failing health checks and maintenance mode, for `rollcall why`. */
-import type { Instance } from '../client/index.js';
+import type { HealthCheck, Instance, Prober } from '../client/index.js';
 import { listFailingChecks, summarizeHealth, toOneLine } from '../format/instance-health.js';
 import { count, describeAge } from '../format/units.js';
 import { describeInstanceName } from './option-parsers.js';
@@ -19,7 +19,21 @@ export function explainHealth(instance: Instance, now: number): string[] {
     const age = describeAge(since, now);
     return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${ending(output)}`;
   });
-  return [...maintenance, ...checks];
+  return [...maintenance, ...checks, ...(instance.checks ?? []).flatMap(explainProbers)];
+}
+
+const OUTCOME_TEXTS: Readonly<Record<Prober['outcome'], string>> = {
+  responded: 'got a response',
+  unreachable: 'cannot reach it',
+  forbidden: 'may not probe it (--consul-checks)',
+};
+
+/** Names the members that ran a check, unless it passes and all of them reach its target. */
+function explainProbers({ id, status, probers = [] }: HealthCheck): string[] {
+  const hasFailure = probers.some(({ outcome }) => outcome !== 'responded');
+  if (probers.length === 0 || (status === 'passing' && !hasFailure)) return [];
+  const outcomes = probers.map(({ member, outcome }) => `${member} ${OUTCOME_TEXTS[outcome]}`);
+  return [`Members run its check "${id}": ${outcomes.join(', ')}.`];
 }
 
 /** Lists the instances of a service that have a failing check or are in maintenance mode. */

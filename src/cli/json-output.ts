@@ -45,6 +45,7 @@ function toHealthJson({ checks, maintenance, annotations }: api.Instance) {
     ...pick(check, 'id', 'kind', 'status', 'output'),
     timedOut: check.timedOut === true,
     connectFailed: check.connectFailed === true,
+    ...(check.probers && { probers: check.probers }),
     sinceTime: toIsoTime(check.since),
   });
   return {

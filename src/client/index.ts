@@ -13,6 +13,7 @@ export type {
   HealthCheck,
   InstanceHealth,
   Maintenance,
+  Prober,
 } from '../model/health-check.js';
 export type {
   Instance,

@@ -30,6 +30,7 @@ import {
   EXTENSION_SPEC,
   HEALTH_SPEC,
   HOST,
+  PROBE_SOURCE,
   trailing,
 } from './instance-extension.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
@@ -179,7 +180,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   dropSuspects: { service: SERVICE, actor: TEXT, reason: TEXT },
   putCheck: { ...REGISTRATION, check: CHECK_SPEC },
   removeCheck: { ...REGISTRATION, checkId: CHECK_ID },
-  reportCheck: { ...REGISTRATION, checkId: CHECK_ID, result: CHECK_RESULT },
+  reportCheck: { ...REGISTRATION, checkId: CHECK_ID, result: CHECK_RESULT, source: PROBE_SOURCE },
   setMaintenance: { ...REGISTRATION, isEnabled: FLAG, reason: TEXT },
   setHostMaintenance: { host: HOST, isEnabled: FLAG, reason: TEXT },
   expireCheck: {

@@ -10,9 +10,12 @@ import {
   type HealthCheck,
   hasNoResponse,
   type Maintenance,
+  PROBER_OUTCOMES,
   type Probe,
+  type Prober,
   type ProbeTarget,
 } from '../model/health-check.js';
+import type { ProbeSource } from '../model/health-commands.js';
 import type { Revision } from '../model/id-types.js';
 import type {
   CheckWrite,
@@ -112,6 +115,14 @@ export const CHECK_RESULT: Field<CheckResult> = {
   validate: validateCheckResult,
 };
 
+export const PROBE_SOURCE = optional(
+  structCodec<ProbeSource>({
+    member: TEXT,
+    liveMembers: listOf(TEXT),
+    kind: oneOf('final', 'provisional', 'forbidden'),
+  }),
+);
+
 export const CHECK_SPEC: Field<CheckSpec> = {
   ...structCodec<CheckSpec>({ ...REPORT_FIELDS, definition: optional(DEFINITION) }),
   validate: validateCheckSpec,
@@ -197,7 +208,13 @@ const STORED_EXTENSION = structCodec<StoredExtension>({
   revision: COUNT,
   checks: listOf(
     structCodec<StoredCheck>({
-      check: structCodec<HealthCheck>({ ...REPORT_FIELDS, since: COUNT }),
+      check: structCodec<HealthCheck>({
+        ...REPORT_FIELDS,
+        since: COUNT,
+        probers: optional(
+          listOf(structCodec<Prober>({ member: TEXT, outcome: oneOf(...PROBER_OUTCOMES) })),
+        ),
+      }),
       definition: optional(DEFINITION),
       lastWrite: structCodec<CheckWrite>({ revision: COUNT, hasResult: FLAG }),
     }),

@@ -126,6 +126,7 @@ export interface Messages {
   PollInterval: sessions.PollInterval;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
+  Prober: tree.Prober;
   ProtocolData: tree.ProtocolData;
   PurgeHistoryRequest: tree.PurgeHistoryRequest;
   PurgeHistoryResponse: tree.PurgeHistoryResponse;

@@ -507,6 +507,18 @@ export interface HealthCheck {
   readonly timedOut: boolean;
   /** True if the check is critical because its connection was refused, or its host name is unknown. */
   readonly connectFailed: boolean;
+  /**
+   * Set if members run the check: the one whose result is shown, and all that could not reach the
+   * target at their last attempt.
+   */
+  readonly probers: readonly Prober[];
+}
+
+/** A member that runs a probe. */
+export interface Prober {
+  readonly member: string;
+  /** One of responded, unreachable, or forbidden (the target is not in the member's allowlist). */
+  readonly outcome: string;
 }
 
 /**

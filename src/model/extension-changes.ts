@@ -11,8 +11,10 @@ import {
   type Maintenance,
   pickResult,
 } from './health-check.js';
+import type { ReportCheck } from './health-commands.js';
 import { NO_INDEX, type Revision } from './id-types.js';
 import type { CheckWrite, ExtensionSpec, InstanceExtension } from './instance-extension.js';
+import { evaluateProbe } from './probe-confirmation.js';
 
 /** The revision and the time of the log entry that makes a change. */
 interface Stamp {
@@ -78,7 +80,9 @@ export function withCheck(
   const isTimed = definition !== undefined && kind !== 'custom';
   if (isTimed && previous !== undefined) {
     const hasResult = extension.writes?.get(id)?.hasResult ?? true;
-    return storeCheck(extension, { check: { ...previous, kind }, definition, hasResult }, stamp);
+    const { probers, ...result } = previous;
+    const check = { ...result, kind, ...(probers && definition.probe && { probers }) };
+    return storeCheck(extension, { check, definition, hasResult }, stamp);
   }
   const check = toHealthCheck(spec, spec, getSince(previous, spec, stamp));
   return storeCheck(extension, { check, definition, hasResult: !isTimed }, stamp);
@@ -121,6 +125,29 @@ export function withResult(
   return storeCheck(extension, { check, definition, hasResult: true }, stamp);
 }
 
+/** Records a report. Returns the same extension if the report does not even restart the TTL. */
+export function withReport(
+  extension: InstanceExtension,
+  {
+    check,
+    result,
+    source,
+  }: Pick<ReportCheck, 'result' | 'source'> & { readonly check: HealthCheck },
+  stamp: Stamp,
+): InstanceExtension {
+  if (source === undefined) return withResult(extension, { check, result }, stamp);
+  const definition = extension.definitions.get(check.id);
+  const hasResult = extension.writes?.get(check.id)?.hasResult ?? true;
+  if (source.kind === 'provisional')
+    return storeCheck(extension, { check, definition, hasResult }, stamp);
+  const { isAccepted, hasMemberChanged, probers } = evaluateProbe(check, result, source);
+  const accepted = isAccepted ? withResult(extension, { check, result }, stamp) : extension;
+  const current = findCheck(accepted, check.id)!;
+  if (current === check && !hasMemberChanged) return accepted;
+  const stored = { check: { ...current, probers }, definition, hasResult: hasResult || isAccepted };
+  return storeCheck(accepted, stored, stamp);
+}
+
 /** Starts the maintenance mode of a scope, or ends it if `reason` is undefined. */
 export function withMaintenance(
   extension: InstanceExtension,
@@ -146,7 +173,7 @@ export function toExtensionSpec({
   definitions,
   protocolData,
 }: InstanceExtension): ExtensionSpec {
-  const checks = health.checks.map(({ since: _, ...report }) => {
+  const checks = health.checks.map(({ since: _, probers: __, ...report }) => {
     const definition = definitions.get(report.id);
     return { ...report, ...(definition && { definition }) };
   });

@@ -59,6 +59,19 @@ export interface CheckReport extends CheckResult {
 export interface HealthCheck extends CheckReport {
   /** When the status last changed, in Unix milliseconds by the leader's clock. */
   readonly since: number;
+  /**
+   * Set if members run the check: the one whose result is shown, and all that could not reach the
+   * target at their last attempt.
+   */
+  readonly probers?: readonly Prober[];
+}
+
+export const PROBER_OUTCOMES = ['responded', 'unreachable', 'forbidden'] as const;
+
+/** A member that runs a probe. It is `forbidden` if the target is not in its allowlist. */
+export interface Prober {
+  readonly member: string;
+  readonly outcome: (typeof PROBER_OUTCOMES)[number];
 }
 
 /**

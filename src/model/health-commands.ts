@@ -26,11 +26,24 @@ export interface RemoveCheck extends RegistrationRef {
   readonly checkId: string;
 }
 
+/** The member that ran a probe. */
+export interface ProbeSource {
+  readonly member: string;
+  /** The members that can run probes, as far as this one knows. */
+  readonly liveMembers: readonly string[];
+  /**
+   * A `provisional` result is below the check's threshold, and only restarts the TTL. `forbidden`
+   * means that the member may not probe the target.
+   */
+  readonly kind: 'final' | 'provisional' | 'forbidden';
+}
+
 /** Records a result of an existing check, and restarts its TTL even if the result is unchanged. */
 export interface ReportCheck extends RegistrationRef {
   readonly kind: 'reportCheck';
   readonly checkId: string;
   readonly result: CheckResult;
+  readonly source?: ProbeSource | undefined;
 }
 
 /** Starts or ends the maintenance mode of one instance. */

@@ -13,6 +13,8 @@ import {
   CHECK_STATUSES,
   type HealthCheck,
   type Maintenance,
+  PROBER_OUTCOMES,
+  type Prober,
 } from '../model/health-check.js';
 import { asRevision, asSessionId, type Revision } from '../model/id-types.js';
 import {
@@ -142,7 +144,12 @@ function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
     since: message.since,
     ...(message.timedOut && { timedOut: true as const }),
     ...(message.connectFailed && { connectFailed: true as const }),
+    ...(message.probers.length > 0 && { probers: message.probers.map(fromProberMessage) }),
   };
+}
+
+function fromProberMessage({ member, outcome }: wire.Prober): Prober {
+  return { member, outcome: PROBER_OUTCOMES.find((name) => name === outcome) ?? 'unreachable' };
 }
 
 function fromMaintenanceMessage({ scope, reason }: wire.Maintenance): Maintenance {

@@ -9,9 +9,9 @@ import type { RejectedOutcome } from '../model/command-outcome.js';
 import {
   findCheck,
   getMaintenanceReason,
-  isNewResult,
   toExtensionSpec,
   withCheck,
+  withReport,
 } from '../model/extension-changes.js';
 import type { CheckSpec, HealthCheck } from '../model/health-check.js';
 import type { SetHostMaintenance } from '../model/health-commands.js';
@@ -65,9 +65,11 @@ function previewHealthChange(
   const check = findCheck(extension, body.checkId);
   if (check === undefined)
     return rejectUnknownCheck(instancePath(body.service, body.id), body.checkId);
-  if (body.kind === 'removeCheck' || isNewResult(extension, check, body.result)) return CHANGED;
+  if (body.kind === 'removeCheck') return CHANGED;
+  const reported = withReport(extension, { ...body, check }, context);
+  if (findCheck(reported, check.id) !== check) return CHANGED;
   const hasTtl = (extension.definitions.get(check.id)?.ttlMs ?? 0) > 0;
-  return hasTtl ? { type: 'unchanged', checks: [check] } : UNCHANGED;
+  return hasTtl && reported !== extension ? { type: 'unchanged', checks: [check] } : UNCHANGED;
 }
 
 function previewRegistration(body: Register, context: ApplyContext): ManagedPreview {

@@ -23,12 +23,12 @@ const NO_RESPONSE_MESSAGES: Readonly<Record<string, string>> = {
   EPERM: 'no route to host',
   ETIMEDOUT: 'timed out',
   ETIMEOUT: 'host name lookup timed out',
+  EAI_AGAIN: 'host name lookup failed',
 };
 
 const CONNECT_FAILURE_MESSAGES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ENOTFOUND: 'unknown host name',
-  EAI_AGAIN: 'host name lookup failed',
 };
 
 export function createProbe(target: ProbeTarget, policy = UNRESTRICTED): Check {

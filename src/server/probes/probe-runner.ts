@@ -1,7 +1,7 @@
 /**
  * Runs the probes of managed instances. Every member has a runner. One reachable member probes each
- * instance, and another takes over when that member fails. A runner has no timer while no instance
- * has a probe.
+ * instance, and another takes over when that member fails or cannot reach the target. A runner has no
+ * timer while no instance has a probe.
  */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -9,8 +9,17 @@ import { findAuthenticatedIdentity, quotaKey } from '../../admission/fair-share.
 import { runPeriodically } from '../../health/check-loop.js';
 import { ResultStreak } from '../../health/result-streak.js';
 import type { Cancel, Logger, Time } from '../../lib/environment.js';
-import type { CheckResult, Probe } from '../../model/health-check.js';
+import { findCheck } from '../../model/extension-changes.js';
+import {
+  type CheckResult,
+  type HealthCheck,
+  hasNoResponse,
+  type Probe,
+  pickResult,
+} from '../../model/health-check.js';
+import type { ReportCheck } from '../../model/health-commands.js';
 import type { InstanceExtension, InstanceOwner } from '../../model/instance-extension.js';
+import { listFailedProbers } from '../../model/probe-confirmation.js';
 import { ProbeSlots } from './probe-slots.js';
 
 /** The interval at which a runner compares the reachable members with those of its assignment. */
@@ -25,6 +34,11 @@ export interface ProbedInstance {
   readonly extension: InstanceExtension & { readonly owner: InstanceOwner };
 }
 
+/** The result of a probe. It is forbidden if the target is not in this member's allowlist. */
+export type ProbeResult = CheckResult & { readonly isForbidden?: true };
+
+export type ProbeReport = Pick<ReportCheck, 'checkId' | 'result' | 'source'>;
+
 export interface ProbeRunnerDeps {
   readonly time: Pick<Time, 'after' | 'nowMs'>;
   readonly logger: Pick<Logger, 'warn'>;
@@ -32,9 +46,9 @@ export interface ProbeRunnerDeps {
   /** Returns the members that can run probes, or undefined while this member has no quorum. */
   getMembers(): readonly string[] | undefined;
   /** Runs one probe with its timeout. Rejects if it has no result, or if `signal` aborts. */
-  probe(probe: Probe, instance: ProbedInstance, signal: AbortSignal): Promise<CheckResult>;
+  probe(probe: Probe, instance: ProbedInstance, signal: AbortSignal): Promise<ProbeResult>;
   /** Reports a result to the cluster. Never rejects: the next probe reports again. */
-  report(instance: ProbedInstance, checkId: string, result: CheckResult): Promise<void>;
+  report(instance: ProbedInstance, report: ProbeReport): Promise<void>;
 }
 
 interface Entry {
@@ -94,35 +108,46 @@ export class ProbeRunner {
 
   #reconcile(entry: Entry): void {
     const { path, extension } = entry.instance;
-    if (assignMember(path, this.#members) !== this.#deps.selfName) return stopChecks(entry);
+    const ranking = rankMembers(path, this.#members);
+    const assigned = new Map<string, Probe>();
+    for (const check of extension.health.checks) {
+      const probe = extension.definitions.get(check.id)?.probe;
+      if (probe && selectProbers(check, ranking).includes(this.#deps.selfName))
+        assigned.set(check.id, probe);
+    }
     for (const [checkId, { probe, controller }] of entry.running) {
-      if (isDeepStrictEqual(extension.definitions.get(checkId)?.probe, probe)) continue;
+      if (isDeepStrictEqual(assigned.get(checkId), probe)) continue;
       controller.abort();
       entry.running.delete(checkId);
     }
-    for (const [checkId, { probe }] of extension.definitions)
-      if (probe !== undefined && !entry.running.has(checkId)) this.#start(entry, checkId, probe);
+    for (const [checkId, probe] of assigned)
+      if (!entry.running.has(checkId)) this.#start(entry, checkId, probe);
   }
 
   #start(entry: Entry, checkId: string, probe: Probe): void {
     const controller = new AbortController();
     const { signal } = controller;
     const streak = new ResultStreak(probe);
+    const getCheck = () => findCheck(entry.instance.extension, checkId)!;
+    // Another member has reached the threshold of failures, so one more confirms it.
+    let isConfirming = listFailedProbers(getCheck()).some(
+      ({ outcome }) => outcome === 'unreachable',
+    );
     const run = async (): Promise<void> => {
       const result = await this.#probe(entry, probe, signal);
       if (result === undefined || signal.aborted) return;
-      // Below its threshold, the check keeps its replicated result. That is reported all the same,
-      // because every report restarts the check's TTL.
-      const current = entry.instance.extension.health.checks.find(({ id }) => id === checkId)!;
-      const isAccepted = streak.record(result) || result.status === current.status;
-      await this.#deps.report(entry.instance, checkId, isAccepted ? result : toResult(current));
+      isConfirming &&= hasNoResponse(result);
+      const isFinal = streak.record(result) || isConfirming || result.status === getCheck().status;
+      const kind = result.isForbidden ? 'forbidden' : isFinal ? 'final' : 'provisional';
+      const source = { member: this.#deps.selfName, liveMembers: this.#members, kind } as const;
+      await this.#deps.report(entry.instance, { checkId, result: pickResult(result), source });
     };
     entry.running.set(checkId, { probe, controller });
     const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };
     void runPeriodically(run, schedule, signal);
   }
 
-  async #probe(entry: Entry, probe: Probe, signal: AbortSignal): Promise<CheckResult | undefined> {
+  async #probe(entry: Entry, probe: Probe, signal: AbortSignal): Promise<ProbeResult | undefined> {
     const { time, logger } = this.#deps;
     const owner = getOwnerKey(entry.instance.extension.owner);
     try {
@@ -143,10 +168,6 @@ function stopChecks({ running }: Entry): void {
   running.clear();
 }
 
-function toResult({ status, output, timedOut }: CheckResult): CheckResult {
-  return { status, output, ...(timedOut && { timedOut }) };
-}
-
 /**
  * Returns the key that an owner's probes are charged to: its identity, or its host if it is
  * anonymous. Behind a load balancer, all anonymous owners connect from one address.
@@ -156,13 +177,23 @@ function getOwnerKey({ identities, host }: InstanceOwner): string {
 }
 
 /**
- * Chooses the member that probes an instance, by rendezvous hashing. All members get the same
- * result, and when a member is lost only its instances are reassigned.
+ * Orders the members for an instance, by rendezvous hashing. All members get the same result, and
+ * when a member is lost only its instances are reassigned.
  */
-function assignMember(path: string, names: readonly string[]): string | undefined {
+function rankMembers(path: string, names: readonly string[]): string[] {
   const rank = (name: string) => createHash('sha256').update(`${name} ${path}`).digest('hex');
   return names
     .map((name) => [rank(name), name] as const)
     .sort()
-    .at(-1)?.[1];
+    .map(([, name]) => name)
+    .reverse();
+}
+
+/**
+ * Returns the members that run a check: the first that has not failed to reach the target, and
+ * those that have, so that they notice when they reach it again.
+ */
+function selectProbers(check: HealthCheck, ranking: readonly string[]): string[] {
+  const failed = listFailedProbers(check).map(({ member }) => member);
+  return [...failed, ...ranking.filter((name) => !failed.includes(name)).slice(0, 1)];
 }

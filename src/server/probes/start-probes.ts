@@ -14,7 +14,8 @@ import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js'
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { MemberApi } from '../member-api.js';
-import { createDnsLookup, createMemberPolicy } from './member-policy.js';
+import { createHostLookup } from './host-lookup.js';
+import { createMemberPolicy, ForbiddenAddressError } from './member-policy.js';
 import { type ProbedInstance, ProbeRunner, type ProbeRunnerDeps } from './probe-runner.js';
 
 /** Sends one probe from this member. Rejects if it has no result, or if `signal` aborts. */
@@ -72,7 +73,7 @@ function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance |
 function createRunnerDeps(context: MemberTaskContext, sendProbe: SendProbe): ProbeRunnerDeps {
   const { service, time, logger } = context;
   const allowlist = new CheckAllowlist(context.checkNetworks);
-  const lookup = createDnsLookup();
+  const lookup = createHostLookup();
   const onFault = createFaultHandler(logger, 'failed to report the result of a health check');
   const managedInstances = new ManagedInstances({ service, onFault, deps: time });
   return {
@@ -80,11 +81,18 @@ function createRunnerDeps(context: MemberTaskContext, sendProbe: SendProbe): Pro
     logger,
     selfName: service.status().self.name,
     getMembers: () => listProbingMembers(service),
-    probe: (probe, { extension }, signal) => {
+    probe: async (probe, { extension }, signal) => {
       const policy = createMemberPolicy(allowlist, lookup, extension.owner.host);
-      return sendProbe(probe, policy, signal);
+      let isForbidden = false;
+      const resolve = (host: string) =>
+        policy.resolve(host).catch((error) => {
+          isForbidden = error instanceof ForbiddenAddressError;
+          throw error;
+        });
+      const result = await sendProbe(probe, { ...policy, resolve }, signal);
+      return isForbidden ? { ...result, connectFailed: true, isForbidden } : result;
     },
-    report: async ({ path, incarnation }, checkId, result) => {
+    report: async ({ path, incarnation }, { result, ...report }) => {
       const instance = { service: lastPathSegment(parentPath(path)!), id: lastPathSegment(path) };
       const namespace = toNamespaceName(extractNamespaceRoot(path));
       const caller = {
@@ -92,7 +100,7 @@ function createRunnerDeps(context: MemberTaskContext, sendProbe: SendProbe): Pro
         timeoutMs: 0,
       };
       try {
-        await managedInstances.report({ ...instance, checkId, incarnation }, result, caller);
+        await managedInstances.report({ ...instance, ...report, incarnation }, result, caller);
       } catch (error) {
         // There is no leader, or the check was removed meanwhile.
         if (!isRollcallError(error)) onFault(error);

@@ -11,6 +11,7 @@ import {
   withCheck,
   withMaintenance,
   withoutCheck,
+  withReport,
   withResult,
 } from '../../model/extension-changes.js';
 import type { CheckDefinition } from '../../model/health-check.js';
@@ -57,11 +58,11 @@ export function applyRemoveCheck(body: RemoveCheck, context: ApplyContext): Outc
 }
 
 export function applyReportCheck(body: ReportCheck, context: ApplyContext): Outcome {
-  const { checkId, result } = body;
+  const { checkId } = body;
   return changeExtension(body, context, (extension, { path }) => {
     const check = findCheck(extension, checkId);
     if (check === undefined) return rejectUnknownCheck(path, checkId);
-    return withResult(extension, { check, result }, context);
+    return withReport(extension, { ...body, check }, context);
   });
 }
 

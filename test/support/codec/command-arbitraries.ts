@@ -232,6 +232,17 @@ const anyHealthBody: fc.Arbitrary<CommandBody> = fc.oneof(
     checkId: nonEmptyText,
     result: anyCheckResult,
   }),
+  fc.record({
+    kind: fc.constant('reportCheck' as const),
+    ...registration,
+    checkId: nonEmptyText,
+    result: anyCheckResult,
+    source: fc.record({
+      member: text,
+      liveMembers: fc.array(text, { maxLength: 3 }),
+      kind: fc.constantFrom('final', 'provisional', 'forbidden' as const),
+    }),
+  }),
   fc.record({ kind: fc.constant('setMaintenance' as const), ...registration, ...mode }),
   fc.record({ kind: fc.constant('setHostMaintenance' as const), host: nonEmptyText, ...mode }),
   fc.record({

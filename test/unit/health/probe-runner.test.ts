@@ -41,7 +41,8 @@ class Member {
   members: readonly string[] | undefined = ['a'];
   respond: () => CheckResult = () => PASSING;
   readonly probed: { readonly host: string; readonly atMs: number }[] = [];
-  readonly reports: CheckResult[] = [];
+  /** The reported results. A provisional one is recorded as that word. */
+  readonly reports: (CheckResult | 'provisional')[] = [];
   readonly warnings: object[] = [];
   memberReads = 0;
   inFlight = 0;
@@ -60,7 +61,8 @@ class Member {
         return this.members;
       },
       probe: (probe, _, signal) => this.#probe(probe, signal),
-      report: async (_instance, _checkId, result) => void this.reports.push(result),
+      report: async (_instance, { result, source }) =>
+        void this.reports.push(source?.kind === 'provisional' ? source.kind : result),
     });
   }
 
@@ -151,7 +153,7 @@ test.each([
     const thresholds = { successesBeforePassing: 3, failuresBeforeCritical: 3 };
     member.runner.set(createInstance('x', { c: thresholds }, { result }));
     await member.time.advance(3_000);
-    expect(member.reports).toEqual([result, result, next, next]);
+    expect(member.reports).toEqual(['provisional', 'provisional', next, next]);
   },
 );
 

@@ -34,7 +34,7 @@ export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string
 
 function toCheckFields(check: HealthCheck): object {
   const { id, kind, status, output, since, timedOut = false, connectFailed = false } = check;
-  return { id, kind, status, output, since, timedOut, connectFailed };
+  return { id, kind, status, output, since, timedOut, connectFailed, probers: check.probers ?? [] };
 }
 
 /** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */
