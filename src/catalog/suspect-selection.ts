@@ -3,7 +3,7 @@
  * may be dead, or only cut off from the cluster. The leader applies this rule and records the
  * result in the log (`server/leader/suspect-monitor.ts`); readers see only served suspects. Pure.
  */
-import { type Instance, isHealthy } from '../model/instance.js';
+import { type Instance, isHealthy, type SuspectSource } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { Split } from '../model/split.js';
 import { getSide, type Side } from './traffic-split.js';
@@ -15,6 +15,7 @@ type InstanceSummary = Pick<Instance, 'state' | 'tags' | 'suspect'>;
 export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
+  readonly source?: SuspectSource;
 }
 
 export interface SuspectPolicy {
@@ -93,7 +94,9 @@ function countHealthy(
  * `SUSPECT_BURST_WINDOW_MS`.
  */
 function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
-  const sortedSuspects = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
+  const sortedSuspects = suspects
+    .filter(({ source }) => source !== 'removed')
+    .sort((a, b) => a.timedOutAt - b.timedOutAt);
   const burstSuspects = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {
     const start = end - SUSPECT_BURST_MIN;

@@ -19,7 +19,20 @@ export function explainHealth(instance: Instance, now: number): string[] {
     const age = describeAge(since, now);
     return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${ending(output)}`;
   });
-  return [...maintenance, ...checks, ...(instance.checks ?? []).flatMap(explainProbers)];
+  const probers = (instance.checks ?? []).flatMap(explainProbers);
+  return [...maintenance, ...checks, ...probers, ...explainAnnotations(instance)];
+}
+
+function explainAnnotations({ service, annotations = {} }: Instance): string[] {
+  if (annotations.addressReused)
+    return [
+      'It stopped responding, and another service has since registered at its address and port, so its probes no longer count. If it still runs there, register it again.',
+    ];
+  return annotations.failOpen
+    ? [
+        `It is served all the same, because too few instances of ${service} are healthy (--fail-open).`,
+      ]
+    : [];
 }
 
 const OUTCOME_TEXTS: Readonly<Record<Prober['outcome'], string>> = {

@@ -22,8 +22,9 @@ export function getInstancesUnderPolicy(
 ): readonly Instance[] {
   const ids = new Set(snapshot.suspects.map(({ instance }) => instance.id));
   const nonSuspects = snapshot.instances.filter(({ id }) => !ids.has(id));
-  const suspects = snapshot.suspects.map(({ instance, timedOutAt }) => ({
+  const suspects = snapshot.suspects.map(({ instance, source, timedOutAt }) => ({
     ...instance,
+    source,
     timedOutAt,
   }));
   return [...nonSuspects, ...selectSuspects(nonSuspects, suspects, policy)];
@@ -40,6 +41,11 @@ export function describeSuspect(
 ): string[] {
   const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
   const ago = describeAgo(timedOutAt, now);
+  if (source === 'removed')
+    return [
+      `It was deregistered ${ago}, after a check had no response for ${describeDuration(timeoutMs)}.`,
+      `It returns if the check gets a response; that is possible ${describeUntil(expiresAt, now)}.`,
+    ];
   const recoveryCondition = source === 'session' ? 'it registers' : 'its check passes';
   return [
     source === 'session'

@@ -21,6 +21,7 @@ export type {
   InstanceState,
   LeaveReason,
   RememberedSuspect,
+  SuspectSource,
 } from '../model/instance.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../model/node.js';
 export { connect } from './connect.js';

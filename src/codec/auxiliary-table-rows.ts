@@ -13,7 +13,7 @@ import {
   type DepartureReason,
 } from '../model/audit-records.js';
 import { asMemberId, type Revision } from '../model/id-types.js';
-import type { LeaveReason } from '../model/instance.js';
+import type { LeaveReason, SuspectSource } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
@@ -80,8 +80,7 @@ export interface RuleRow extends NamedRule {
 export interface SuspectRow {
   readonly table: 'suspect';
   readonly path: string;
-  /** Whether the instance's session or a health probe timed out. */
-  readonly source: 'session' | 'probe';
+  readonly source: SuspectSource;
   /** The revision at which the instance's timeout was recorded. */
   readonly revision: Revision;
   /** The time at which the instance timed out, in Unix milliseconds by the leader's clock. */
@@ -98,7 +97,7 @@ export interface SuspectRow {
   readonly acl: readonly AclEntry[];
   /** The identities of the session that owned the instance. */
   readonly identities: readonly string[];
-  /** The extension of an instance whose session timed out, which it gets back when it is listed. */
+  /** The extension of an instance that may have no node, which it gets back with its node. */
   readonly extension?: InstanceExtension;
 }
 
@@ -235,7 +234,7 @@ const ROW_CODECS: {
   suspect: [
     PATH_KEY,
     structCodec<Omit<SuspectRow, 'table' | 'path'>>({
-      source: oneOf('session', 'probe'),
+      source: oneOf('session', 'probe', 'removed'),
       revision: COUNT,
       time: COUNT,
       timeoutMs: COUNT,

@@ -19,6 +19,7 @@ import type { ProbeSource } from '../model/health-commands.js';
 import type { Revision } from '../model/id-types.js';
 import type {
   CheckWrite,
+  EndpointHistory,
   ExtensionSpec,
   HealthSpec,
   InstanceExtension,
@@ -57,6 +58,7 @@ const MARKER: Field<true | undefined> = {
   read: (reader) => reader.bool() || undefined,
 };
 
+const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 const PROBE_TEXT = text(PROBE_BYTES_MAX);
 
 type Header = { readonly name: string; readonly values: readonly string[] };
@@ -174,9 +176,7 @@ export const HEALTH_SPEC: Field<HealthSpec | undefined> = {
 };
 
 type Annotation = { readonly name: string; readonly value: string };
-const ANNOTATION_LIST = listOf(
-  structCodec<Annotation>({ name: TEXT, value: text(Number.MAX_SAFE_INTEGER) }),
-);
+const ANNOTATION_LIST = listOf(structCodec<Annotation>({ name: TEXT, value: ANY_TEXT }));
 const ANNOTATIONS: Field<InstanceAnnotations | undefined> = {
   write: (writer, annotations = {}) => {
     const list = Object.entries(annotations).map(([name, value]) => ({ name, value }));
@@ -196,6 +196,7 @@ interface StoredExtension {
   readonly annotations?: InstanceAnnotations | undefined;
   readonly protocolData: ProtocolData | undefined;
   readonly owner: InstanceOwner | undefined;
+  readonly endpointHistory: EndpointHistory | undefined;
 }
 
 interface StoredCheck {
@@ -225,19 +226,30 @@ const STORED_EXTENSION = structCodec<StoredExtension>({
   annotations: ANNOTATIONS,
   protocolData: PROTOCOL_DATA,
   owner: optional(structCodec<InstanceOwner>({ host: HOST, identities: IDENTITIES })),
+  endpointHistory: optional(
+    structCodec<EndpointHistory>({
+      endpoint: ANY_TEXT,
+      registeredAt: COUNT,
+      hasPassed: FLAG,
+      uncertainUntil: COUNT,
+      sharedWith: listOf(ANY_TEXT),
+      isReused: FLAG,
+    }),
+  ),
 });
 
 export const EXTENSION: Field<InstanceExtension> = {
-  write: (writer, { health, definitions, writes, protocolData, owner }) => {
+  write: (writer, { health, definitions, writes, protocolData, owner, endpointHistory }) => {
     const checks = health.checks.map((check) => ({
       check,
       definition: definitions.get(check.id),
       lastWrite: writes?.get(check.id) ?? { revision: health.revision, hasResult: true },
     }));
-    STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
+    STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner, endpointHistory });
   },
   read: (reader) => {
-    const { checks, annotations, protocolData, owner, ...health } = STORED_EXTENSION.read(reader);
+    const { checks, annotations, protocolData, owner, endpointHistory, ...health } =
+      STORED_EXTENSION.read(reader);
     const definitions = new Map<string, CheckDefinition>();
     for (const { check, definition } of checks)
       if (definition) definitions.set(check.id, definition);
@@ -251,6 +263,7 @@ export const EXTENSION: Field<InstanceExtension> = {
       writes: new Map(checks.map(({ check, lastWrite }) => [check.id, lastWrite])),
       ...(protocolData && { protocolData }),
       ...(owner && { owner }),
+      ...(endpointHistory && { endpointHistory }),
     };
   },
 };

@@ -131,6 +131,17 @@ export function markAsSuspect(
   return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }
 
+/** Returns whether the data is that of an instance that was restored from a backup. */
+export function isRestored(data: Uint8Array): boolean {
+  return parseObject(data)?.suspect === true;
+}
+
+/** Undoes `markAsSuspect` for a restored instance. */
+export function unmarkRestored(data: Uint8Array): Uint8Array {
+  const { suspect, ...json } = parseObject(data) ?? {};
+  return suspect === true ? UTF8_ENCODER.encode(JSON.stringify(json)) : data;
+}
+
 /**
  * Decodes the instance stored in a node and applies any operator override. The service name and id
  * come from the node's path.
@@ -189,7 +200,7 @@ export function buildInstance(
     url: instanceUrl(spec),
     overridden: override !== undefined,
   };
-  if (suspect) instance.suspect = suspect;
+  if (suspect || health?.annotations?.failOpen) instance.suspect = true;
   if (restored) instance.restored = restored;
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
@@ -204,19 +215,21 @@ export function buildInstance(
 
 /**
  * Returns the state of an instance that is not drained: DOWN if it reports UP, but has a critical
- * check or is in maintenance mode. The checks that made an instance a suspect do not count while
- * it is served, which `ignoresTimeouts` selects.
+ * check, is in maintenance mode or has lost its address. The checks that made an instance a suspect do
+ * not count while it is served, which `ignoresTimeouts` selects, and none does while it fails open.
  */
 export function deriveState(
   ownState: InstanceState,
-  health: Pick<InstanceHealth, 'checks' | 'maintenance'> | undefined,
+  health: Pick<InstanceHealth, 'checks' | 'maintenance' | 'annotations'> | undefined,
   ignoresTimeouts = false,
 ): InstanceState {
   if (ownState !== 'UP' || health === undefined) return ownState;
+  if (health.maintenance.length > 0 || health.annotations?.addressReused) return 'DOWN';
+  if (health.annotations?.failOpen) return 'UP';
   const isFailing = health.checks.some(
     ({ status, timedOut }) => status === 'critical' && !(ignoresTimeouts && timedOut),
   );
-  return isFailing || health.maintenance.length > 0 ? 'DOWN' : 'UP';
+  return isFailing ? 'DOWN' : 'UP';
 }
 
 /**

@@ -5,7 +5,7 @@
 import type { HealthCheck } from '../model/health-check.js';
 import type { Instance } from '../model/instance.js';
 
-type Health = Pick<Instance, 'checks' | 'maintenance'>;
+type Health = Pick<Instance, 'checks' | 'maintenance' | 'annotations'>;
 
 const SUMMARY_CHARACTERS_MAX = 60;
 
@@ -20,6 +20,7 @@ export function listFailingChecks({ checks = [] }: Health): HealthCheck[] {
 export function describeHealthFailures(health: Health): string[] {
   const join = (label: string, text: string) => (text === '' ? label : `${label}: ${text}`);
   return [
+    ...(health.annotations?.addressReused ? ['another service has its address and port'] : []),
     ...(health.maintenance ?? []).map(({ scope, reason }) =>
       join(scope === 'host' ? 'host maintenance' : 'maintenance', toOneLine(reason)),
     ),

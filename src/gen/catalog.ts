@@ -166,6 +166,7 @@ export interface Instance {
   /**
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
+   * - addressReused: "true" while it is DOWN because another service has its address and port.
    */
   readonly annotations: Readonly<Record<string, string>>;
 }
@@ -619,8 +620,8 @@ export interface Suspect {
    */
   readonly instance: Instance | undefined;
   /**
-   * The kind of liveness check that timed out: "session" (including leases and TTL checks) or
-   * "probe".
+   * "session" if the instance's session or lease timed out, and "probe" if a check did. "removed" if
+   * it was then deregistered for a check that stayed critical, and returns if that gets a response.
    */
   readonly source: string;
   /** True if this timed-out instance is included in the instance lists returned to clients. */

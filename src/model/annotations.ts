@@ -10,6 +10,11 @@ export type InstanceAnnotations = {
    * It then counts as a suspect.
    */
   readonly failOpen?: 'true';
+  /**
+   * Set if the instance's server stopped responding, and another service has since registered at its
+   * address and port. Its probes may reach that service, so it is DOWN until it registers again.
+   */
+  readonly addressReused?: 'true';
 };
 
 export type AnnotationName = keyof InstanceAnnotations;

@@ -16,6 +16,11 @@ export type CheckKind = 'ttl' | 'http' | 'tcp' | 'grpc' | 'custom';
 
 export const CHECK_KINDS: readonly CheckKind[] = ['ttl', 'http', 'tcp', 'grpc', 'custom'];
 
+/** Returns whether the check connects to a target, which need not be the instance's process. */
+export function isProbe({ kind }: { readonly kind: CheckKind }): boolean {
+  return kind === 'http' || kind === 'tcp' || kind === 'grpc';
+}
+
 /** The result of one probe or heartbeat. */
 export interface CheckResult {
   readonly status: CheckStatus;

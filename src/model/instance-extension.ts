@@ -10,7 +10,7 @@ import {
   type InstanceHealth,
   UTF8_BYTES_PER_CHAR_MAX,
 } from './health-check.js';
-import type { Revision } from './id-types.js';
+import { NO_INDEX, type Revision } from './id-types.js';
 
 /**
  * The tag of an instance that `rollcall mirror` copied from another registry. Its value names the
@@ -43,6 +43,22 @@ export interface CheckWrite {
   readonly hasResult: boolean;
 }
 
+/** What an instance's checks have shown about the process at its address and port. */
+export interface EndpointHistory {
+  /** The address and port. The history starts anew if they or `registeredAt` change. */
+  readonly endpoint: string;
+  readonly registeredAt: number;
+  readonly hasPassed: boolean;
+  /**
+   * Until this time, in Unix milliseconds, the process may be another one than the one that passed
+   * the checks. 0 if they have never been without a response since.
+   */
+  readonly uncertainUntil: number;
+  /** The other services that the instance's process is taken to serve. */
+  readonly sharedWith: readonly string[];
+  readonly isReused: boolean;
+}
+
 export interface InstanceExtension {
   /** The only part that is sent to all clients. */
   readonly health: InstanceHealth;
@@ -53,6 +69,8 @@ export interface InstanceExtension {
   readonly protocolData?: ProtocolData;
   /** Set only on a managed instance. */
   readonly owner?: InstanceOwner;
+  /** Set only inside a member, on an instance with probes or managed checks. */
+  readonly endpointHistory?: EndpointHistory;
 }
 
 /** The part of a registration that is stored in the extension. */
@@ -86,6 +104,13 @@ export interface ManagedFilter {
   readonly checkId?: string;
   /** If true, only the first match is returned. */
   readonly firstOnly?: true;
+  /** If true, instances that were removed by a timeout and may still return are included. */
+  readonly includesRemoved?: true;
+}
+
+/** Returns whether an instance that a `ManagedFilter` selected is no longer in the catalog. */
+export function isRemoved({ createRevision }: { readonly createRevision: Revision }): boolean {
+  return createRevision === NO_INDEX;
 }
 
 const NO_DEFINITIONS: InstanceExtension['definitions'] = new Map();

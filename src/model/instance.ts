@@ -137,6 +137,7 @@ export interface Instance extends InstanceSpec {
   /**
    * True if the instance may be dead: it timed out or was restored from a backup, and has not
    * registered since. A suspect that timed out is listed only while it is served as a last resort.
+   * Also true while the instance is served because its service fails open.
    */
   readonly suspect?: true;
   /**
@@ -161,15 +162,19 @@ export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'
   return state === 'UP' && suspect !== true;
 }
 
+/** What made an instance a suspect. See `RememberedSuspect.source`. */
+export type SuspectSource = 'session' | 'probe' | 'removed';
+
 /** An instance that timed out, and has not registered again. */
 export interface RememberedSuspect {
   /** The instance as it was before the timeout, with any operator drain applied. */
   readonly instance: Instance;
   /**
-   * Whether the instance's session or a health probe timed out. Leases and TTL checks count as
-   * sessions.
+   * `session` if the instance's session or lease timed out, and `probe` if a check did. `removed` if
+   * it was then deregistered for a check that stayed critical: it is never served, but returns if
+   * that check gets a response.
    */
-  readonly source: 'session' | 'probe';
+  readonly source: SuspectSource;
   /**
    * Whether this timed-out instance is currently included in the instance lists returned to
    * clients.

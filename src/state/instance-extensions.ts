@@ -5,18 +5,20 @@
  */
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { ExtensionRow, HostMaintenanceRow } from '../codec/auxiliary-table-rows.js';
+import { isRestored } from '../codec/instance.js';
 import { EXTENSION } from '../codec/instance-extension.js';
 import { encodeWith } from '../codec/struct-codec.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
-import type { CheckDefinition, HealthCheck } from '../model/health-check.js';
+import { type CheckDefinition, type HealthCheck, isProbe } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
 import type { InstanceExtension, ManagedFilter } from '../model/instance-extension.js';
-import { CHECK_OUTPUT_BYTES_MAX } from '../model/limits.js';
+import { CHECK_OUTPUT_BYTES_MAX, RESTORED_SESSION_MS } from '../model/limits.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
-import { comparePaths, lastPathSegment, ROOT } from '../model/path.js';
+import { ROOT } from '../model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EXTENSION_BYTES_MAX, HOSTS_IN_MAINTENANCE_MAX } from './limits.js';
-import type { NodeTable } from './node-table.js';
+import { ManagedIndex } from './managed-index.js';
+import type { NodeRecord, NodeTable } from './node-table.js';
 import { PathTable } from './path-keyed-table.js';
 
 type ExtensionRecord = RetainedRow<ExtensionRow>;
@@ -52,14 +54,34 @@ function getChargedBytes(extension: InstanceExtension | undefined): number {
   );
 }
 
+/**
+ * Returns how long a check may be critical before its instance is deregistered, or 0 for no limit.
+ * A restored instance has a limit like all others from a backup, and one that fails open has none.
+ */
+function getDeregisterAfterMs(
+  { deregisterAfterMs }: CheckDefinition,
+  { health }: InstanceExtension,
+  { data }: NodeRecord,
+): number {
+  if (health.annotations?.failOpen) return 0;
+  if (!isRestored(data)) return deregisterAfterMs;
+  return Math.min(deregisterAfterMs || RESTORED_SESSION_MS, RESTORED_SESSION_MS);
+}
+
+/** Returns whether the instance has or needs a history (`annotations/address-reuse.ts`). */
+export function needsEndpointHistory(extension: InstanceExtension): boolean {
+  const { endpointHistory, definitions, health } = extension;
+  return endpointHistory !== undefined || definitions.size > 0 || health.checks.some(isProbe);
+}
+
 export class ExtensionTable {
   readonly #tracker: DirtyTracker;
   readonly #nodes: NodeTable;
   readonly #byPath = new Map<string, ExtensionRecord>();
-  /** The paths of the managed instances, by each of their `getIndexKeys`. */
-  readonly #index = new Map<string, Set<string>>();
+  readonly #index = new ManagedIndex();
   readonly #bytesByNamespace = new UsageCounter();
   #bytes = 0;
+  #historyCount = 0;
 
   constructor(tracker: DirtyTracker, nodes: NodeTable) {
     this.#tracker = tracker;
@@ -70,24 +92,17 @@ export class ExtensionTable {
     return this.#byPath.values();
   }
 
+  get hasEndpointHistories(): boolean {
+    return this.#historyCount > 0;
+  }
+
   get(path: string): InstanceExtension | undefined {
     return this.#byPath.size === 0 ? undefined : this.#byPath.get(path)?.row.extension;
   }
 
   /** Returns the sorted paths of the managed instances of a namespace that match the filter. */
-  findManaged(root: string, { host, id, idPrefix = '', checkId }: ManagedFilter): string[] {
-    const keys = [
-      toIndexKey(root, 'all'),
-      ...(host === undefined ? [] : [toIndexKey(root, 'host', host)]),
-      ...(id === undefined ? [] : [toIndexKey(root, 'id', id)]),
-      ...(checkId === undefined ? [] : [toIndexKey(root, 'check', checkId)]),
-    ];
-    const sets = keys.map((key) => this.#index.get(key) ?? new Set<string>());
-    const smallest = sets.reduce((a, b) => (b.size < a.size ? b : a));
-    return [...smallest]
-      .filter((path) => lastPathSegment(path).startsWith(idPrefix))
-      .filter((path) => sets.every((set) => set.has(path)))
-      .sort(comparePaths);
+  findManaged(root: string, filter: ManagedFilter): string[] {
+    return this.#index.find(root, filter);
   }
 
   /** Yields the checks that have a definition. The table may change during the iteration. */
@@ -98,11 +113,13 @@ export class ExtensionTable {
   timedChecksAt(path: string): TimedCheck[] {
     const extension = this.get(path);
     if (extension === undefined || extension.definitions.size === 0) return [];
-    const { incarnation } = this.#nodes.get(path)!.stat;
+    const node = this.#nodes.get(path)!;
+    const { incarnation } = node.stat;
     return extension.health.checks.flatMap(({ id: checkId, status, since, timedOut }) => {
       const definition = extension.definitions.get(checkId);
       if (definition === undefined) return [];
-      const { ttlMs, deregisterAfterMs, probe } = definition;
+      const { ttlMs, probe } = definition;
+      const deregisterAfterMs = getDeregisterAfterMs(definition, extension, node);
       const { revision } = extension.writes!.get(checkId)!;
       const check = { path, checkId, revision, incarnation, status, since };
       return {
@@ -148,33 +165,13 @@ export class ExtensionTable {
     const bytes = delta * getChargedBytes(row.extension);
     this.#bytes += bytes;
     this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);
-    for (const key of getIndexKeys(row)) {
-      const paths = this.#index.get(key) ?? new Set();
-      if (delta === 1) paths.add(row.path);
-      else paths.delete(row.path);
-      if (paths.size === 0) this.#index.delete(key);
-      else this.#index.set(key, paths);
-    }
+    if (needsEndpointHistory(row.extension)) this.#historyCount += delta;
+    this.#index.account(row, delta);
   }
 }
 
 /** The extension table without its mutators. Only log entries may change it. */
 export type ReadonlyExtensionTable = Omit<ExtensionTable, 'set' | 'load'>;
-
-function getIndexKeys({ path, extension: { owner, health } }: ExtensionRow): string[] {
-  if (owner === undefined) return [];
-  const root = extractNamespaceRoot(path);
-  return [
-    toIndexKey(root, 'all'),
-    toIndexKey(root, 'host', owner.host),
-    toIndexKey(root, 'id', lastPathSegment(path)),
-    ...health.checks.map(({ id }) => toIndexKey(root, 'check', id)),
-  ];
-}
-
-function toIndexKey(root: string, field: 'all' | 'host' | 'id' | 'check', value = ''): string {
-  return `${root} ${field} ${value}`;
-}
 
 /** The hosts that are in maintenance mode. A row's key is a path below its namespace's root. */
 export class HostMaintenanceTable extends PathTable<RetainedRow<HostMaintenanceRow>> {

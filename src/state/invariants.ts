@@ -173,7 +173,12 @@ function checkSuspects(state: TreeState): void {
   for (const { row } of suspects.records()) {
     const node = nodes.get(row.path);
     const isPlaceholder = node !== undefined && state.ownerOf(node)?.placeholderKind === 'loss';
-    if (row.source === 'probe')
+    if (row.source === 'removed')
+      assert(
+        node === undefined && !!row.extension?.owner,
+        'removed instance has a node, or no owner',
+      );
+    else if (row.source === 'probe')
       assert(node !== undefined && !isPlaceholder, 'probe suspect has no registered node');
     else
       assert(
@@ -203,7 +208,7 @@ function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): 
       'managed instance is not a persistent leaf',
     );
     assert(
-      !decodeSpec('', '', node.data)?.suspect || suspects.get(row.path) !== undefined,
+      !decodeSpec('', '', node.data)?.isProbeSuspect || suspects.get(row.path) !== undefined,
       'managed instance is marked as a suspect without a row',
     );
     const filter = { host: owner.host, id: lastPathSegment(row.path) };

@@ -110,3 +110,6 @@ export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
  * event loop for much less than `SLICE_MS_MAX`.
  */
 export const CHECKPOINT_SLICE_BYTES_MAX = 1024 * 1024;
+
+/** An address and port with this many other services is a gateway, and never counts as reused. */
+export const ENDPOINT_SERVICES_MAX = 8;

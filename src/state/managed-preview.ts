@@ -18,6 +18,7 @@ import type { SetHostMaintenance } from '../model/health-commands.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { type ApplyContext, rejected } from './apply-context.js';
 import {
+  confirmsRestored,
   findHealthTarget,
   type InstanceHealthChange,
   rejectUnknownCheck,
@@ -29,6 +30,7 @@ import {
   isReregistration,
   isSentBy,
 } from './commands/managed-instances.js';
+import { checkReturn } from './commands/removed-instances.js';
 import { isSameData } from './node-row-allocator.js';
 
 export type ManagedPreview =
@@ -45,10 +47,17 @@ export function previewManaged(body: ManagedChange, context: ApplyContext): Mana
   if (body.kind === 'register') return previewRegistration(body, context);
   if (body.kind === 'setHostMaintenance') return previewHostMaintenance(body, context);
   const path = instancePath(body.service, body.id);
+  const removed = context.state.suspects.getRemoved(path);
+  if (removed !== undefined && body.kind === 'reportCheck') {
+    const verdict = checkReturn(removed, body, context);
+    return verdict === true ? CHANGED : verdict || UNCHANGED;
+  }
   const extension = context.state.extensions.get(path);
   if (extension?.owner === undefined) return rejected('NO_NODE', path);
   const node = findHealthTarget(body, context);
-  return 'type' in node ? node : previewHealthChange(body, extension, context);
+  if ('type' in node) return node;
+  if (confirmsRestored(body, node, context)) return CHANGED;
+  return previewHealthChange(body, extension, context);
 }
 
 function previewHealthChange(
@@ -78,6 +87,8 @@ function previewRegistration(body: Register, context: ApplyContext): ManagedPrev
   if (!isReregistration(body, context)) return CHANGED;
   const { nodes, suspects, extensions } = context.state;
   const path = instancePath(body.service, body.id);
+  // The registration shows that the process at the address is the owner's again.
+  if ((extensions.get(path)!.endpointHistory?.uncertainUntil ?? 0) > 0) return CHANGED;
   // The node of a served suspect has a marker that the owner did not write.
   const { data } = suspects.get(path) ?? nodes.get(path)!;
   const [stored, requested] = [

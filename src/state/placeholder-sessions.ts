@@ -4,7 +4,7 @@
  * timed-out instance may still be alive (`suspect-instances.ts`). An instance that registers again moves to
  * its new session.
  */
-import { markAsSuspect } from '../codec/instance.js';
+import { isRestored, markAsSuspect } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
 import type { Cause } from '../model/event.js';
 import { asMemberId, NO_SESSION, type SessionId } from '../model/id-types.js';
@@ -54,12 +54,23 @@ export interface PlaceholderOptions extends PlaceholderSpec {
 /** Ends the sessions of a restored state. Returns the context that holds the changes. */
 export function endAllSessions(state: TreeState, context: EntryContext): ApplyContext {
   const applyContext = new ApplyContext(state, INTERNAL_ENVELOPE, context);
-  // A managed instance outlives the restore, so it must not stay marked as a served suspect.
+  // An instance whose checks the cluster times has no session. It is marked until one gets a response.
+  const managedPaths = [...state.extensions.records()]
+    .filter(({ row }) => row.extension.owner !== undefined && row.extension.definitions.size > 0)
+    .map(({ row }) => row.path);
+  for (const path of managedPaths.sort(comparePaths)) {
+    const node = state.nodes.get(path)!;
+    const { data } = state.suspects.get(path) ?? node;
+    applyContext.setData(node, markAsSuspect(data) ?? data, 'restore');
+  }
+  // A static instance outlives the restore, so it must not stay marked as a served suspect.
   for (const { row } of [...state.suspects.records()].sort((a, b) =>
     comparePaths(a.row.path, b.row.path),
-  ))
-    if (state.extensions.get(row.path)?.owner !== undefined)
-      applyContext.setData(state.nodes.get(row.path)!, row.data, 'restore');
+  )) {
+    const node = state.nodes.get(row.path);
+    if (node?.owner === NO_SESSION && !isRestored(node.data))
+      applyContext.setData(node, row.data, 'restore');
+  }
   state.suspects.removeWhere(() => true);
   const getRetainedData = (node: NodeRecord) =>
     isInstance(node) ? markAsSuspect(node.data) : undefined;

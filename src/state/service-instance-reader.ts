@@ -19,7 +19,7 @@ import { lastPathSegment, parentPath } from '../model/path.js';
 import { readStatField } from './node-row-allocator.js';
 import { isInstance, type NodeRecord } from './node-table.js';
 import type { TreeState } from './state-tables.js';
-import { addressKey } from './suspect-instances.js';
+import { addressKey, isListed } from './suspect-instances.js';
 
 /**
  * The fields of a registered instance that the leader uses to decide whether to keep serving the
@@ -29,11 +29,14 @@ export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspec
   readonly path: string;
   /** The owning session, or `NO_SESSION` for a static instance. */
   readonly owner: SessionId;
+  /** True for a suspect that the leader serves, unlike one that is restored or fails open. */
+  readonly isListed?: boolean;
 }
 
 export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
   readonly path: string;
   readonly row: SuspectRow;
+  readonly source: SuspectRow['source'];
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
   /**
@@ -114,7 +117,7 @@ export class ServiceMembers {
   /** Returns whether the instance at this path is in the catalog as a suspect. */
   isListedSuspect(path: string): boolean {
     const node = this.#state.nodes.get(path);
-    return node !== undefined && this.#getMember(node)?.suspect === true;
+    return node !== undefined && this.#getMember(node)?.isListed === true;
   }
 
   /** The paths of the instances that a session owns. */
@@ -133,11 +136,13 @@ export class ServiceMembers {
       const { path, source, time } = row;
       const node = nodes.get(path);
       const isListed =
-        node !== undefined && (source === 'session' || this.#getMember(node)?.suspect === true);
+        node !== undefined && (source === 'session' || this.#getMember(node)?.isListed === true);
       const { state: ownState, tags } = this.#getReportedState(row);
       const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
-      const { state } = this.#applyOverride(path, { state: derived });
-      return { state, tags, path, row, timedOutAt: time, isListed };
+      const { state } = this.#applyOverride(path, {
+        state: source === 'removed' ? 'DOWN' : derived,
+      });
+      return { state, tags, path, row, source, timedOutAt: time, isListed };
     });
   }
 
@@ -239,7 +244,15 @@ function decodeMember(
   const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
   if (instance === undefined) return {};
   const { state, tags, suspect } = instance;
-  return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };
+  return {
+    member: {
+      path,
+      owner: stat.owner,
+      state,
+      tags,
+      ...(suspect && { suspect, isListed: isListed(node) }),
+    },
+  };
 }
 
 function copyChildren(node: NodeRecord | undefined): readonly NodeRecord[] {

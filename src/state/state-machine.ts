@@ -41,6 +41,7 @@ import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
 import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
+import { isInstance } from './node-table.js';
 import { endAllSessions } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
 import { StateLoader } from './state-loader.js';
@@ -195,12 +196,17 @@ export class Tree extends TreeView {
 
   /**
    * Prepares a state restored from a backup to continue in a new cluster epoch, by ending all its
-   * sessions.
+   * sessions. Returns the sorted paths of the services that have instances without a session,
+   * because those do not register again by themselves.
    */
-  applyRestore(context: EntryContext): void {
+  applyRestore(context: EntryContext): string[] {
     this.advance(context.revision);
     updateAnnotations(endAllSessions(this.state, context));
     this.state.tracker.flush();
+    const services = new Set<string>();
+    for (const node of this.state.nodes.values())
+      if (isInstance(node) && node.owner === NO_SESSION) services.add(node.parent!.path);
+    return [...services].sort();
   }
 
   /** Advances the revision. Log entries that are not commands also consume a revision. */

@@ -15,6 +15,7 @@ import {
   withoutCheck,
 } from '../../model/extension-changes.js';
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import { NO_INDEX } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
 import type { ManagedFilter } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
@@ -23,6 +24,7 @@ import { getConsulServiceData } from '../../protocols/consul-common/metadata.js'
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import {
+  getRegistrationTime,
   type InstanceRecord,
   isTtlCheck,
   matchesFilter,
@@ -46,9 +48,14 @@ export class ApiInstances implements LocalInstances {
 
   /** Every local client sees all instances of this host, whatever host the filter names. */
   async find(filter: ManagedFilter, _caller: RequestContext): Promise<readonly Instance[]> {
-    return this.#table.entries
+    const table = this.#table;
+    const registered = table.entries
       .filter(({ record }) => matchesFilter(record, filter))
-      .map((entry) => this.#table.toInstance(entry));
+      .map((entry) => table.toInstance(entry));
+    const removed = (filter.includesRemoved ? table.removed.records : [])
+      .filter((record) => matchesFilter(record, filter))
+      .map((record) => ({ ...table.toInstance({ record }), createRevision: NO_INDEX }));
+    return [...registered, ...removed];
   }
 
   async getHostMaintenance(_caller: HostCaller): Promise<string | undefined> {
@@ -84,7 +91,12 @@ export class ApiInstances implements LocalInstances {
     throw error;
   }
 
-  deregister(target: InstanceRef, caller: HostCaller): Promise<void> {
+  async deregister(target: InstanceRef, caller: HostCaller): Promise<void> {
+    const removed = this.#table.removed.get(toKey(target));
+    if (removed !== undefined) {
+      requireApiOwner(removed, this.#authenticate(caller));
+      return this.#table.removed.delete(toKey(target));
+    }
     return this.#change(target, caller, requireApiOwner, (entry) => this.#table.delete(entry));
   }
 
@@ -121,13 +133,15 @@ export class ApiInstances implements LocalInstances {
     caller: RequestContext,
   ): Promise<void> {
     const { checkId } = target;
+    const removed = this.#table.removed.get(toKey(target));
+    if (removed !== undefined) {
+      requireOwner(removed, this.#authenticate(caller));
+      checkReport(removed, checkId, result);
+      return this.#table.change(() => this.#table.removed.report(toKey(target), checkId, result));
+    }
     let stored: Promise<void> | undefined;
     await this.#change(target, caller, requireOwner, async (entry) => {
-      const { kind } = requireCheck(entry.record, checkId);
-      if (!isTtlCheck(entry.record, checkId))
-        throw invalidArgument(`check "${checkId}" has no TTL: the agent runs it`);
-      const validationError = validateCheckReport({ ...result, id: checkId, kind });
-      if (validationError !== undefined) throw toValidationError(validationError);
+      checkReport(entry.record, checkId, result);
       entry.checks.restartTtl(checkId);
       stored = this.#table.recordResult(entry, checkId, result);
     });
@@ -236,7 +250,7 @@ export class ApiInstances implements LocalInstances {
     const stamp = this.#stamp;
     const keeps = replaceChecks ? {} : ({ keepsOtherChecks: true } as const);
     return {
-      spec: { ...spec, registeredAt: stamp.time },
+      spec: { ...spec, registeredAt: getRegistrationTime(previous, stamp.time) },
       file: undefined,
       token,
       incarnation: this.#table.nextIncarnation(),
@@ -291,6 +305,15 @@ function requireApiOwner(record: InstanceRecord, token: string | undefined): voi
   if (record.file === undefined) return requireOwner(record, token);
   const text = `${toKey(record.spec)} is defined in ${record.file}: change that file and reload the agent`;
   throw new RollcallError('DENIED', text);
+}
+
+/** Throws unless the instance has this TTL check, and the result is valid. */
+function checkReport(record: InstanceRecord, checkId: string, result: CheckResult): void {
+  const { kind } = requireCheck(record, checkId);
+  if (!isTtlCheck(record, checkId))
+    throw invalidArgument(`check "${checkId}" has no TTL: the agent runs it`);
+  const validationError = validateCheckReport({ ...result, id: checkId, kind });
+  if (validationError !== undefined) throw toValidationError(validationError);
 }
 
 function requireCheck({ spec, extension }: InstanceRecord, checkId: string) {

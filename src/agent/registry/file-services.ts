@@ -3,8 +3,10 @@ import { invalidArgument } from '../../model/errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import {
   fromDefinition,
+  getRegistrationTime,
   hasCommandCheck,
   type InstanceRecord,
+  isSameEndpoint,
   toKey,
   validateRecord,
 } from './instance-record.js';
@@ -71,13 +73,14 @@ export class FileServices {
     invalidFiles: readonly string[],
   ): Promise<void> {
     const { table, sessions, instanceFiles } = this.#deps;
+    table.removed.deleteWhere(({ file }) => file !== undefined);
     for (const entry of table.entries) {
       const { file, spec } = entry.record;
       if (file !== undefined && !keys.has(toKey(spec))) void table.discard(entry);
     }
     for (const service of services) {
       try {
-        void table.set(this.#toRecord(service));
+        void table.set(this.#toRecord(service, services));
       } catch (error) {
         this.#logRejection(service, (error as Error).message);
       }
@@ -94,7 +97,7 @@ export class FileServices {
     await instanceFiles.flush();
   }
 
-  #toRecord(service: ServiceDefinition): InstanceRecord {
+  #toRecord(service: ServiceDefinition, services: readonly ServiceDefinition[]): InstanceRecord {
     const { table, context } = this.#deps;
     const key = toKey(service.spec);
     const current = table.get(key)?.record;
@@ -106,7 +109,17 @@ export class FileServices {
       );
     const previous = isFromApi ? undefined : (current ?? this.#stored?.get(key));
     const incarnation = previous?.incarnation ?? table.nextIncarnation();
-    return fromDefinition(service, previous, { incarnation, time: context.time.wallMs() });
+    const time = context.time.wallMs();
+    const record = fromDefinition(service, previous, { incarnation, time });
+    // Files that name the same port state that one process serves both services.
+    const isShared = services.some(
+      (other) => other !== service && isSameEndpoint(other.spec, service.spec),
+    );
+    if (!isShared) return record;
+    return {
+      ...record,
+      spec: { ...record.spec, registeredAt: getRegistrationTime(previous, time) },
+    };
   }
 
   #logRejection({ file, spec }: ServiceDefinition, error: string): void {

@@ -12,6 +12,8 @@ export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'ch
   readonly time: Pick<Time, 'after'>;
   /** Records a result, unless `isCurrent` returns false by the time of the change. */
   onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
+  /** Returns whether the cluster serves the instance as a suspect, which defers its deregistration. */
+  isServed(): boolean;
   /** Called when a check has been critical for its `deregisterAfterMs`. */
   onCriticalTooLong(checkId: string, isCurrent: () => boolean): void;
   /** Called when a probe begins to have no result, because the agent lacks a resource. */
@@ -113,8 +115,16 @@ export class InstanceChecks {
     if ((running.deregistration?.ms ?? 0) === ms) return;
     running.deregistration?.cancel();
     running.deregistration = undefined;
-    if (ms === 0) return;
-    const expire = () => this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
+    if (ms > 0) this.#startDeregistration(id, running, ms, false);
+  }
+
+  /** An instance that was served gets the full time again, in which it can recover like the others. */
+  #startDeregistration(id: string, running: RunningCheck, ms: number, wasServed: boolean): void {
+    const expire = (): void => {
+      const isServed = this.#deps.isServed();
+      if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
+      else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
+    };
     const timer: Timer = { ms, cancel: this.#deps.time.after(ms, expire) };
     running.deregistration = timer;
   }

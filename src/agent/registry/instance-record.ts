@@ -13,7 +13,13 @@ import {
   withMaintenance,
   withResult,
 } from '../../model/extension-changes.js';
-import { type CheckResult, type CheckSpec, pickResult } from '../../model/health-check.js';
+import {
+  type CheckResult,
+  type CheckSpec,
+  type HealthCheck,
+  isProbe,
+  pickResult,
+} from '../../model/health-check.js';
 import { asRevision, NO_INDEX } from '../../model/id-types.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
@@ -65,6 +71,25 @@ export function fromDefinition(
     extension: applyExtensionSpec(previous?.extension, extensionSpec, toStamp(time)),
     commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
   };
+}
+
+/**
+ * Returns the time of a registration that continues `previous`. A new time tells the cluster that
+ * the process at the address is the instance's own, which is in doubt only after a probe has changed.
+ */
+export function getRegistrationTime(previous: InstanceRecord | undefined, time: number): number {
+  if (previous === undefined) return time;
+  const { registeredAt } = previous.spec;
+  const hasChanged = (check: HealthCheck) => isProbe(check) && check.since > registeredAt;
+  return previous.extension.health.checks.some(hasChanged) ? time : registeredAt;
+}
+
+/** Returns whether two instances of this host have the same address and port. */
+export function isSameEndpoint(
+  a: Pick<InstanceSpec, 'address' | 'port'>,
+  b: Pick<InstanceSpec, 'address' | 'port'>,
+): boolean {
+  return a.port === b.port && (a.address === b.address || a.address === '' || b.address === '');
 }
 
 /** Returns the same record if the check is gone, or the result does not change it. */

@@ -3,9 +3,10 @@
  * run one at a time, and none of them waits for the cluster.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isRoutable } from '../../catalog/routing.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
-import { getMaintenanceReason } from '../../model/extension-changes.js';
+import { findCheck, getMaintenanceReason } from '../../model/extension-changes.js';
 import { type CheckResult, pickResult } from '../../model/health-check.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
@@ -14,6 +15,7 @@ import { type InstanceRecord, recordResult, toInstance, toKey } from './instance
 import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
 import type { RegistryContext } from './registry-deps.js';
+import { RemovedInstances } from './removed-instances.js';
 import type { IdentitySession, PendingRegistration, Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
 import { type StoredInstance, toStoredInstance } from './stored-instance.js';
@@ -42,6 +44,7 @@ export interface Entry {
 }
 
 export class InstanceTable {
+  readonly removed: RemovedInstances;
   readonly #deps: InstanceTableDeps;
   readonly #entries = new Map<string, Entry>();
   /** The deregistrations in progress, by key. */
@@ -55,6 +58,14 @@ export class InstanceTable {
   constructor(deps: InstanceTableDeps, hostMaintenance: string | undefined) {
     this.#deps = deps;
     this.#hostMaintenance = hostMaintenance;
+    const { time, loadCheck, checkTimers } = deps.context;
+    this.removed = new RemovedInstances({
+      time,
+      loadCheck,
+      checkTimers,
+      enqueue: (change) => this.#enqueue(change),
+      restore: (record) => this.#restore(record),
+    });
   }
 
   get entries(): readonly Entry[] {
@@ -73,7 +84,7 @@ export class InstanceTable {
     return ++this.#incarnation;
   }
 
-  toInstance({ record, registration }: Entry): Instance {
+  toInstance({ record, registration }: Pick<Entry, 'record' | 'registration'>): Instance {
     const registeredAddress = registration?.revision ? registration.instance.address : '';
     const { host, address = registeredAddress } = this.#deps.context.settings;
     return toInstance(record, { host, address, maintenance: this.#hostMaintenance });
@@ -115,6 +126,7 @@ export class InstanceTable {
   apply(record: InstanceRecord): Entry {
     const key = toKey(record.spec);
     const session = this.#deps.sessions.get(record.token);
+    this.removed.deleteReplacedBy(record);
     const previous = this.#entries.get(key);
     if (previous !== undefined && previous.session !== session) this.#unregister(previous);
     const entry = this.#entries.get(key) ?? this.#createEntry(record, session);
@@ -161,6 +173,7 @@ export class InstanceTable {
     this.#isStopped = true;
     await this.#lastChange;
     for (const { checks } of this.#entries.values()) checks.stop();
+    this.removed.deleteWhere(() => true);
     await this.#deps.instanceFiles.flush();
   }
 
@@ -189,8 +202,14 @@ export class InstanceTable {
         this.#changeEntry(entry, () => {
           if (isCurrent()) void this.recordResult(entry, checkId, result);
         }),
+      isServed: () => !!entry.registration?.revision && isServed(entry.registration.instance),
       onCriticalTooLong: (checkId, isCurrent) =>
-        this.#end(entry, 'critical', `its check "${checkId}" was critical for too long`, isCurrent),
+        void this.#changeEntry(entry, () => {
+          if (!isCurrent()) return;
+          this.#remove(entry, 'critical', `its check "${checkId}" was critical for too long`);
+          if (findCheck(entry.record.extension, checkId)?.timedOut)
+            this.removed.add(entry.record, this.#incarnation);
+        }),
       onSkipped: (checkId, { message }) =>
         logger.warn(
           { event: 'check.skipped', service, id, checkId },
@@ -234,6 +253,7 @@ export class InstanceTable {
         return { id: check.id, kind: check.kind, ...pickResult(check) };
       }),
       protocolData: extension.protocolData,
+      registeredAt: spec.registeredAt,
       maintenance: getMaintenanceReason(extension, 'instance') ?? this.#hostMaintenance,
     };
   }
@@ -252,18 +272,27 @@ export class InstanceTable {
     );
   }
 
-  #end(entry: Entry, reason: RemovalReason, detail: string, isCurrent = () => true): void {
-    void this.#changeEntry(entry, () => {
-      if (!isCurrent()) return;
-      const { spec, file } = entry.record;
-      const hint = file === undefined ? 'register it again' : 'reload the agent';
-      this.#deps.metrics.removals.inc({ reason });
-      this.#deps.context.logger.warn(
-        { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },
-        `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${hint}`,
-      );
-      void this.discard(entry);
-    });
+  #end(entry: Entry, reason: RemovalReason, detail: string): void {
+    void this.#changeEntry(entry, () => this.#remove(entry, reason, detail));
+  }
+
+  #remove(entry: Entry, reason: RemovalReason, detail: string): void {
+    const { spec, file } = entry.record;
+    const hint = file === undefined ? 'register it again' : 'reload the agent';
+    this.#deps.metrics.removals.inc({ reason });
+    this.#deps.context.logger.warn(
+      { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },
+      `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${hint}`,
+    );
+    void this.discard(entry);
+  }
+
+  #restore(record: InstanceRecord): void {
+    if (this.#isStopped) return;
+    const { service, id } = record.spec;
+    const text = `${toKey(record.spec)} responds again, and is registered again`;
+    this.#deps.context.logger.info({ service, id }, text);
+    void this.set(record);
   }
 
   #unregister({ record, session, pendingRegistration, checks }: Entry): void {
@@ -276,4 +305,8 @@ export class InstanceTable {
     });
     this.#removals.set(key, removal);
   }
+}
+
+function isServed({ state, suspect }: Instance): boolean {
+  return suspect === true && isRoutable({ state });
 }

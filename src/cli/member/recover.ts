@@ -3,11 +3,14 @@
  * which data directory was chosen and why, which writes may be lost, and what to start next. The
  * recovery itself is implemented in the server.
  */
+
 import { resolve } from 'node:path';
 import { STDIO_PATH } from '../../backup/backup-file.js';
 import { describeTime } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { quorumSize } from '../../model/membership.js';
+import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { lastPathSegment } from '../../model/path.js';
 import {
   type DataDirSummary,
   type Recovery,
@@ -210,6 +213,19 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
     printText(line);
 }
 
+function describeSessionless(paths: readonly string[]): string[] {
+  if (paths.length === 0) return [];
+  const names = paths.map((path) => {
+    const namespace = toNamespaceName(extractNamespaceRoot(path));
+    return `${lastPathSegment(path)}${namespace === '' ? '' : ` (namespace ${namespace})`}`;
+  });
+  return [
+    `these services have Consul or static registrations, which do not reconnect: ${names.join(', ')}`,
+    'register again their instances that started after the backup, and those of any newer such service; ' +
+      'an instance from the backup is a suspect until a check gets a response, and one without checks stays until you deregister it',
+  ];
+}
+
 function describeRestored(
   restoreResult: RestoreResult,
   targetDir: string,
@@ -225,6 +241,7 @@ function describeRestored(
       ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
       : 'it is a separate cluster: members of the original cluster are not affected',
     'instances from the backup stay registered for one minute after startup, and reclaim their registrations when they reconnect',
+    ...describeSessionless(restoreResult.sessionlessServices),
     `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${self.peerAddress}`,
   ];

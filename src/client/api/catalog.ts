@@ -116,6 +116,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly protocolData?: ProtocolData | undefined;
   /**
+   * When the server registered with the agent, in Unix milliseconds.
+   * @internal
+   */
+  readonly registeredAt?: number | undefined;
+  /**
    * If set, the instance starts in maintenance mode, with this reason.
    * @internal
    */
@@ -152,6 +157,11 @@ export interface DesiredInstance extends InstanceTarget {
    * @internal
    */
   readonly protocolData?: ProtocolData | undefined;
+  /**
+   * When the server registered with the agent, in Unix milliseconds.
+   * @internal
+   */
+  readonly registeredAt?: number | undefined;
 }
 
 /** An item of `Registration.states`. */

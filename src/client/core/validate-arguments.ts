@@ -269,6 +269,7 @@ const OPTIONS_BY_CALL = {
     graceMs: true,
     drainOnSigterm: true,
     protocolData: true,
+    registeredAt: true,
     maintenance: true,
     checks: true,
     retry: true,
@@ -279,6 +280,7 @@ const OPTIONS_BY_CALL = {
     checks: true,
     maintenance: true,
     protocolData: true,
+    registeredAt: true,
   } satisfies OptionSchemaFor<api.DesiredInstance>,
   pruneResumed: {
     ...CALL_OPTIONS,

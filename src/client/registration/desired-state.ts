@@ -32,6 +32,8 @@ export interface DesiredState {
   /** The reason for maintenance mode, or undefined if the instance is not in it. */
   readonly maintenance: string | undefined;
   readonly protocolData: ProtocolData | undefined;
+  /** Default: the time of the `register` call. */
+  readonly registeredAt?: number | undefined;
 }
 
 /** The defaults that depend on the client and on the registered server. */
@@ -63,19 +65,18 @@ export function parseDesiredInstance(
 ): (state: DesiredState) => DesiredState {
   checkObject('desired', input);
   checkOptions('desired instance', input);
-  const { maintenance, protocolData } = input;
+  const { maintenance, protocolData, registeredAt } = input;
   checkMaintenanceReason(maintenance);
   const fields = parseFields(input, defaults);
   const checks = input.checks === undefined ? undefined : parseCheckResults(input.checks);
   return (state) => {
-    if (checks === undefined) return { fields, checks: state.checks, maintenance, protocolData };
+    const others = { fields, maintenance, protocolData, registeredAt };
+    if (checks === undefined) return { ...others, checks: state.checks };
     const periodic = state.checks.filter(({ id }) => periodicCheckIds.has(id));
-    const others = checks.filter(({ id }) => !periodicCheckIds.has(id));
+    const reported = checks.filter(({ id }) => !periodicCheckIds.has(id));
     return {
-      fields,
-      checks: periodic.length === 0 ? checks : parseCheckResults([...periodic, ...others]),
-      maintenance,
-      protocolData,
+      ...others,
+      checks: periodic.length === 0 ? checks : parseCheckResults([...periodic, ...reported]),
     };
   };
 }
@@ -166,6 +167,7 @@ export function revertChange(
     checks: [...ids].flatMap((id) => revert(({ checks }) => checks.find((c) => c.id === id)) ?? []),
     maintenance: revert((state) => state.maintenance),
     protocolData: current.protocolData,
+    registeredAt: current.registeredAt,
   };
 }
 

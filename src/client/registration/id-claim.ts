@@ -70,7 +70,7 @@ export class IdClaim {
     const identity = {
       service: this.options.service,
       id: this.id,
-      registeredAt: this.#registeredAt,
+      registeredAt: health.registeredAt ?? this.#registeredAt,
     };
     return { ...health, spec: { ...fields, ...identity, address } };
   }

@@ -45,7 +45,7 @@ export async function adoptInstance(
   const inherited = node && decodeInstance(node);
   if (node === undefined || inherited === undefined) return undefined;
   if (!isDeepStrictEqual(node.extension?.protocolData, write.protocolData)) return undefined;
-  const spec = { ...write.spec, registeredAt: inherited.registeredAt };
+  const spec = { ...write.spec, registeredAt: write.registeredAt ?? inherited.registeredAt };
   if (!isCurrent(node, { ...write, spec })) {
     await connection.call(planUpdate(spec, write, inherited.incarnation), getOptions());
     node = await readOwnedNode();

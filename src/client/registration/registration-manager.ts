@@ -109,10 +109,10 @@ export class Registrations {
     // An instance that would be UP has to pass its periodic checks first.
     const isStarting = startChecks !== undefined && target.fields.state === 'UP';
     const fields = isStarting ? { ...target.fields, state: 'STARTING' as const } : target.fields;
-    const { maintenance, protocolData, retry, advertise, signal } = options;
+    const { maintenance, protocolData, registeredAt, retry, advertise, signal } = options;
     const registration = new ServiceRegistration(
       this.#createRegistrationDeps(options, target),
-      { fields, checks, maintenance, protocolData },
+      { fields, checks, maintenance, protocolData, registeredAt },
       this.#createClaimOptions(service, options, target),
     );
     this.#registrations.add(registration);

@@ -96,7 +96,13 @@ export function invalidArgument(message: string, cause?: unknown): RollcallError
 export interface ServeOptions
   extends Omit<
     api.RegisterOptions,
-    'drainOnSigterm' | 'protocolData' | 'maintenance' | 'retry' | 'signal' | 'timeoutMs'
+    | 'drainOnSigterm'
+    | 'protocolData'
+    | 'registeredAt'
+    | 'maintenance'
+    | 'retry'
+    | 'signal'
+    | 'timeoutMs'
   > {
   /** The port to listen on. Default 0, which picks a free port. */
   readonly port?: number | undefined;

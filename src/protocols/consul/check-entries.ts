@@ -162,9 +162,12 @@ function toSyntheticCheck(instance: Instance): ConsulCheck {
 
 /** Returns why the instance receives no traffic or is a suspect, or else an empty string. */
 function explainRouting(instance: Instance): string {
-  const { state, override, suspect, restored } = instance;
+  const { state, override, suspect, restored, annotations } = instance;
+  if (state === 'DOWN' && annotations?.addressReused)
+    return 'DOWN: another service has its address and port; register it again if it still runs';
   if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;
   if (restored) return 'suspect: restored from a backup, and has not registered since';
   if (!receivesTraffic(instance)) return 'no traffic: weight 0 while other instances have a weight';
+  if (annotations?.failOpen) return 'suspect: fails its checks, and its service fails open';
   return suspect ? 'suspect: timed out, and is served as a last resort' : '';
 }

@@ -73,11 +73,13 @@ export function restoreBackup(options: RestoreOptions) {
     const stagedDir = join(scratchDir, 'staged');
     const affectedRows = new RestoreAffectedRows();
     const stored = { meta: head.meta, rows: affectedRows.collectFrom(rows) };
+    /** The paths of the services whose instances do not register again by themselves. */
+    let sessionlessServices: readonly string[] = [];
     await initializeEpoch(stagedDir, { clusterEpoch, self }, stored, async (store) => {
       const context = { revision: index, term: snapshot.term, time: Math.max(time, nowMs) };
       const tree = affectedRows.load(snapshot.index);
       const digestBefore = tree.digest();
-      tree.applyRestore(context);
+      sessionlessServices = tree.applyRestore(context);
       const singleMemberConfig = toSingleMemberConfiguration(
         snapshot.configuration,
         self,
@@ -99,7 +101,7 @@ export function restoreBackup(options: RestoreOptions) {
     });
     /** The path to which the previous content of the data directory was moved, if there was any. */
     const before = await commit(stagedDir, nowMs);
-    return { head, clusterEpoch, self, before };
+    return { head, clusterEpoch, self, before, sessionlessServices };
   });
 }
 

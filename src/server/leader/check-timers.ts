@@ -21,7 +21,7 @@ export interface CheckTimersDeps {
 
 /** The timer of one revision of a check. Every write of the check replaces it. */
 interface CheckTimer extends WheelTimer {
-  readonly check: TimedCheck;
+  check: TimedCheck;
   /** Time of the last heartbeat or write, on the leader's timer clock. */
   reportedAt: Instant;
   /** Time since which the check is critical, on the leader's timer clock. */
@@ -65,7 +65,12 @@ export class CheckTimers {
     for (const timer of previousTimers) this.#wheel.cancel(timer);
     const timers = this.#deps.getChecks(path).map((check) => {
       const previous = previousTimers.find((timer) => timer.check.checkId === check.checkId);
-      return previous?.check.revision === check.revision ? previous : this.#start(check, previous);
+      // A limit that begins, as when a service stops failing open, counts from now.
+      if (previous?.check.deregisterAfterMs === 0 && check.deregisterAfterMs > 0)
+        return this.#start(check, undefined);
+      if (previous?.check.revision !== check.revision) return this.#start(check, previous);
+      previous.check = check;
+      return previous;
     });
     for (const timer of timers) {
       timer.isDeferred = false;

@@ -367,8 +367,8 @@ export class SuspectMonitor {
     const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
     const isHeld = isListed && (isInherited || isCutOff || source === 'probe');
     const hold = isHeld ? ({ reason, since: clock.instant, timeoutMs } as const) : undefined;
-    // An instance whose probe timed out is still registered, so no other one replaces it.
-    const claims = source === 'probe' ? [] : undefined;
+    // An instance whose check timed out was still registered, so no other one has replaced it.
+    const claims = source === 'session' ? undefined : [];
     return {
       revision,
       timedOutAt,

@@ -31,6 +31,8 @@ export interface ProbedInstance {
   /** The qualified path of the instance's node. */
   readonly path: string;
   readonly incarnation: number;
+  /** True if the instance was removed by a timeout. It is probed for as long as it may return. */
+  readonly isRemoved?: boolean;
   readonly extension: InstanceExtension & { readonly owner: InstanceOwner };
 }
 
@@ -47,8 +49,11 @@ export interface ProbeRunnerDeps {
   getMembers(): readonly string[] | undefined;
   /** Runs one probe with its timeout. Rejects if it has no result, or if `signal` aborts. */
   probe(probe: Probe, instance: ProbedInstance, signal: AbortSignal): Promise<ProbeResult>;
-  /** Reports a result to the cluster. Never rejects: the next probe reports again. */
-  report(instance: ProbedInstance, report: ProbeReport): Promise<void>;
+  /**
+   * Reports a result to the cluster, and resolves with `unknown` if it does not have the check. Never
+   * rejects: the next probe reports again.
+   */
+  report(instance: ProbedInstance, report: ProbeReport): Promise<'unknown' | undefined>;
 }
 
 interface Entry {
@@ -140,7 +145,14 @@ export class ProbeRunner {
       const isFinal = streak.record(result) || isConfirming || result.status === getCheck().status;
       const kind = result.isForbidden ? 'forbidden' : isFinal ? 'final' : 'provisional';
       const source = { member: this.#deps.selfName, liveMembers: this.#members, kind } as const;
-      await this.#deps.report(entry.instance, { checkId, result: pickResult(result), source });
+      const { instance } = entry;
+      const response = await this.#deps.report(instance, {
+        checkId,
+        result: pickResult(result),
+        source,
+      });
+      if (response === 'unknown' && instance.isRemoved && !signal.aborted)
+        this.delete(instance.path);
     };
     entry.running.set(checkId, { probe, controller });
     const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };

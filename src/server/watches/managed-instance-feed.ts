@@ -4,6 +4,7 @@
  */
 import type { Cancel } from '../../lib/environment.js';
 import type { TreeEvent } from '../../model/event.js';
+import { isRemoved } from '../../model/instance-extension.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { ManagedInstanceObserver } from '../member-api.js';
@@ -31,7 +32,8 @@ export class ManagedInstanceFeed {
       const isManaged = event.type !== 'deleted' && event.extension?.owner !== undefined;
       if (isManaged) this.#paths.add(path);
       else if (this.#paths.size === 0 || !this.#paths.delete(path)) continue;
-      for (const observer of this.#observers) observer.update(path, isManaged ? event : undefined);
+      const node = isManaged ? event : this.#tree.getRemovedNode(path);
+      for (const observer of this.#observers) observer.update(path, node);
     }
   }
 
@@ -42,7 +44,7 @@ export class ManagedInstanceFeed {
 
   #readAll(): readonly TreeNode[] {
     const nodes = [...this.#tree.managedNodes()];
-    this.#paths = new Set(nodes.map(({ path }) => path));
+    this.#paths = new Set(nodes.filter(({ stat }) => !isRemoved(stat)).map(({ path }) => path));
     return nodes;
   }
 }

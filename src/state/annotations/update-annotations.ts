@@ -4,9 +4,12 @@
  * instances too. A registration replaces the annotations, so each rule restores its own.
  */
 import type { ApplyContext } from '../apply-context.js';
+import { annotateReusedAddresses } from './address-reuse.js';
 
 /** The rules in order. Each sees the annotations and the events of those before it. */
-const RULES: readonly ((context: ApplyContext) => void)[] = [];
+const RULES: readonly ((context: ApplyContext) => void)[] = [
+  annotateReusedAddresses,
+];
 
 export function updateAnnotations(context: ApplyContext): void {
   if (context.events.length === 0) return;

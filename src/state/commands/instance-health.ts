@@ -2,7 +2,7 @@
  * Applies the commands that change the checks and the maintenance mode of instances. Watchers
  * receive one event for each instance that a command changes.
  */
-import { instancePath } from '../../codec/instance.js';
+import { instancePath, isRestored, unmarkRestored } from '../../codec/instance.js';
 import { TOKEN_EXPIRED } from '../../model/audit-records.js';
 import type { DoneOutcome, Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import {
@@ -14,7 +14,7 @@ import {
   withReport,
   withResult,
 } from '../../model/extension-changes.js';
-import type { CheckDefinition } from '../../model/health-check.js';
+import { type CheckDefinition, hasNoResponse } from '../../model/health-check.js';
 import type {
   ExpireCheck,
   PutCheck,
@@ -30,9 +30,16 @@ import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { HOSTS_IN_MAINTENANCE_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { isRevokedInstance } from '../rbac/revocation.js';
+import { isListed } from '../suspect-instances.js';
 import { canChangeInstance } from './instance-registration.js';
-import { checkExtension, denyMember, withHostMaintenance } from './managed-instances.js';
-import { changeHealth, isListed } from './suspect-instances.js';
+import {
+  checkExtension,
+  denyMember,
+  isProbeResult,
+  withHostMaintenance,
+} from './managed-instances.js';
+import { applyReturn, removeCriticalInstance } from './removed-instances.js';
+import { changeHealth } from './suspect-instances.js';
 
 export function applyPutCheck(body: PutCheck, context: ApplyContext): Outcome {
   const { check } = body;
@@ -59,6 +66,8 @@ export function applyRemoveCheck(body: RemoveCheck, context: ApplyContext): Outc
 
 export function applyReportCheck(body: ReportCheck, context: ApplyContext): Outcome {
   const { checkId } = body;
+  const removed = context.state.suspects.getRemoved(instancePath(body.service, body.id));
+  if (removed !== undefined) return applyReturn(removed, body, context);
   return changeExtension(body, context, (extension, { path }) => {
     const check = findCheck(extension, checkId);
     if (check === undefined) return rejectUnknownCheck(path, checkId);
@@ -91,15 +100,6 @@ export function findHealthTarget(
   return (isManaged ? denyMember(context) : context.checkSuspectWrite(node)) ?? node;
 }
 
-/** Returns whether a member reports the result of a probe that it ran. */
-export function isProbeResult(body: InstanceHealthChange, context: ApplyContext): boolean {
-  if (body.kind !== 'reportCheck' || context.userIdentities !== undefined) return false;
-  const extension = context.state.extensions.get(instancePath(body.service, body.id));
-  return (
-    context.envelope.identities.length === 1 && !!extension?.definitions.get(body.checkId)?.probe
-  );
-}
-
 function changeExtension(
   body: InstanceHealthChange,
   context: ApplyContext,
@@ -110,8 +110,21 @@ function changeExtension(
   const extension = context.state.extensions.get(node.path) ?? EMPTY_EXTENSION;
   const changed = change(extension, node);
   if ('type' in changed) return changed;
-  if (changed !== extension) changeHealth(node, changed, context);
+  if (confirmsRestored(body, node, context)) {
+    context.setExtension(node, changed);
+    context.setData(node, unmarkRestored(node.data));
+  } else if (changed !== extension) changeHealth(node, changed, context);
   return { type: 'set', stat: node.stat };
+}
+
+/** Returns whether the command shows that a managed instance from a backup still exists. */
+export function confirmsRestored(
+  body: InstanceHealthChange,
+  { path, data }: NodeRecord,
+  { state }: ApplyContext,
+): boolean {
+  if (body.kind === 'reportCheck' && hasNoResponse(body.result)) return false;
+  return state.extensions.get(path)?.owner !== undefined && isRestored(data);
 }
 
 export function rejectUnknownCheck(path: string, checkId: string): RejectedOutcome {
@@ -159,11 +172,12 @@ export function applyExpireCheck(body: ExpireCheck, context: ApplyContext): Done
       timedOut: true,
     } as const;
     changeHealth(node, withResult(extension, { check, result }, context), context);
-  } else if (check.status === 'critical' && !isListed(node)) {
-    const reason = `check "${checkId}" was critical for ${definition.deregisterAfterMs / 1000} s`;
-    context.author = { actor: '', reason };
-    context.delete(node, 'expiry');
+    return DONE;
   }
+  const timedChecks = context.state.extensions.timedChecksAt(path);
+  const criticalMs = timedChecks.find((timed) => timed.checkId === checkId)!.deregisterAfterMs;
+  if (check.status === 'critical' && criticalMs > 0 && !isListed(node))
+    removeCriticalInstance(node, { check, criticalMs }, context);
   return DONE;
 }
 

@@ -32,6 +32,7 @@ import {
   isCriticalManaged,
   isReregistration,
 } from './managed-instances.js';
+import { deregisterRemoved } from './removed-instances.js';
 import { checkCreatePath, ensureService } from './service-nodes.js';
 import { changeHealth, getOwnData } from './suspect-instances.js';
 
@@ -153,7 +154,7 @@ function buildUpdatedExtension(
 export function applyDeregister(body: Deregister, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
   const node = context.state.nodes.get(path);
-  if (node === undefined) return rejected('NO_NODE', path);
+  if (node === undefined) return deregisterRemoved(body, context);
   const isAnyIncarnation = body.incarnation === NO_INDEX;
   if (!isAnyIncarnation && node.stat.incarnation !== body.incarnation)
     return rejected('REPLACED', path);

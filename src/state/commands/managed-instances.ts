@@ -9,9 +9,11 @@ import type { RejectedOutcome } from '../../model/command-outcome.js';
 import {
   applyExtensionSpec,
   applyUnmanagedSpec,
+  EMPTY_EXTENSION,
   withMaintenance,
 } from '../../model/extension-changes.js';
 import { worstStatus } from '../../model/health-check.js';
+import type { HealthCommand } from '../../model/health-commands.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
@@ -32,6 +34,17 @@ export function isSentBy(
 /** Returns whether the path holds a managed instance that belongs to the sender's identity. */
 export function isManagedBySender(path: string, context: ApplyContext): boolean {
   return isSentBy(context.state.extensions.get(path)?.owner, context);
+}
+
+/** Returns whether a member reports the result of a probe that it ran. */
+export function isProbeResult(body: HealthCommand, context: ApplyContext): boolean {
+  if (body.kind !== 'reportCheck' || context.userIdentities !== undefined) return false;
+  const { extensions, suspects } = context.state;
+  const path = instancePath(body.service, body.id);
+  const extension = extensions.get(path) ?? suspects.getRemoved(path)?.extension;
+  return (
+    context.envelope.identities.length === 1 && !!extension?.definitions.get(body.checkId)?.probe
+  );
 }
 
 /** Returns whether the path holds a managed instance with a critical check. Anyone may replace it. */
@@ -82,7 +95,13 @@ export function buildExtension(
   const spec = body.extension;
   if (spec === undefined) return undefined;
   const path = instancePath(body.service, body.id);
-  const previous = isReregistration(body, context) ? context.state.extensions.get(path) : undefined;
+  const { extensions, suspects } = context.state;
+  const stored = extensions.get(path);
+  // An agent registers the same instance again in a new session, whether or not its server is alive.
+  const { endpointHistory } = stored ?? suspects.get(path)?.extension ?? {};
+  const previous = isReregistration(body, context)
+    ? stored
+    : endpointHistory && { ...EMPTY_EXTENSION, endpointHistory };
   if (spec.host === undefined) return applyUnmanagedSpec(previous, spec, context);
   const extension = applyExtensionSpec(previous, spec, context);
   const owner = { host: spec.host, identities: context.userIdentities ?? [] };

@@ -24,7 +24,7 @@ import { asRevision, asSessionId } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { DELETE } from '../../model/node.js';
-import { comparePaths, parentPath } from '../../model/path.js';
+import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
@@ -32,6 +32,7 @@ import { createPlaceholderSession, endSessionKeepingInstances } from '../placeho
 import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
+import { isListed } from '../suspect-instances.js';
 
 /**
  * Ends a session that timed out. Its service instances are tracked as suspects, because they may
@@ -127,14 +128,15 @@ function hasFailingCheckTimedOut(
 
 function wasHealthy({ data }: NodeRecord, extension: InstanceExtension | undefined): boolean {
   const spec = decodeSpec('', '', data);
-  return spec !== undefined && !spec.suspect && deriveState(spec.state, extension?.health) === 'UP';
+  if (spec === undefined || spec.suspect || extension?.health.annotations?.failOpen) return false;
+  return deriveState(spec.state, extension?.health) === 'UP';
 }
 
 /**
  * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
  * with the suspect flag added. Returns undefined if the instance does not qualify.
  */
-function beginSuspect(
+export function beginSuspect(
   node: NodeRecord,
   { source, timeoutMs }: Pick<SuspectRow, 'source' | 'timeoutMs'>,
   context: ApplyContext,
@@ -145,12 +147,12 @@ function beginSuspect(
   const extension = state.extensions.get(path);
   const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
-  const saved = { path, data, ...(source === 'session' && extension && { extension }) };
+  const saved = { path, data, ...(source !== 'probe' && extension && { extension }) };
   if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   if (!isStillAuthorized({ path, identities, claimRevision }, context)) return undefined;
-  const markedData = markAsSuspect(data, source);
+  const markedData = markAsSuspect(data, source === 'session' ? source : 'probe');
   if (markedData === undefined) return undefined;
   const acl = access.entries;
   const row = { ...saved, source, revision, time, timeoutMs, claimRevision, acl, identities };
@@ -162,7 +164,7 @@ function beginSuspect(
  * Returns whether the instance's owner may still register it. An instance that timed out because
  * its token was revoked or expired must not become a suspect.
  */
-function isStillAuthorized(
+export function isStillAuthorized(
   { path, identities, claimRevision }: Pick<SuspectRow, 'path' | 'identities' | 'claimRevision'>,
   { state: { rbac }, time }: ApplyContext,
 ): boolean {
@@ -191,7 +193,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { path, source, acl, identities } = row;
   const { nodes, overrides } = context.state;
   const node = nodes.get(path);
-  const data = markAsSuspect(row.data, source);
+  const data = source === 'removed' ? undefined : markAsSuspect(row.data, source);
   if (data === undefined || !isStillAuthorized(row, context)) return false;
   if (node !== undefined) {
     if (source === 'probe') context.setData(node, data, 'loss');
@@ -219,10 +221,6 @@ function unlistSuspect({ path, source, data }: SuspectRow, context: ApplyContext
   if (source === 'session') context.delete(node, 'loss');
   // Without the marker, the check that timed out makes the instance DOWN.
   else if (isListed(node)) context.setData(node, data, 'loss');
-}
-
-export function isListed({ data }: Pick<NodeRecord, 'data'>): boolean {
-  return decodeSpec('', '', data)?.suspect === true;
 }
 
 function endSuspect(row: SuspectRow, context: ApplyContext): void {
@@ -262,8 +260,12 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   if (row?.source === 'probe' && type === 'changed' && isListed(event)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
-  for (const sameAddressSuspect of suspects.findByAddress(event))
-    endSuspect(sameAddressSuspect, context);
+  const service = lastPathSegment(parentPath(path)!);
+  for (const other of suspects.findByAddress(event)) {
+    // A removed instance cannot come back by itself, so another service of its process must not end it.
+    const isSameProcess = other.extension?.endpointHistory?.sharedWith.includes(service) === true;
+    if (other.source !== 'removed' || !isSameProcess) endSuspect(other, context);
+  }
 }
 
 function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {

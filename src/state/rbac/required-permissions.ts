@@ -32,9 +32,14 @@ import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
-import { type InstanceHealthChange, isProbeResult } from '../commands/instance-health.js';
+import type { InstanceHealthChange } from '../commands/instance-health.js';
 import { hasAddress } from '../commands/instance-registration.js';
-import { isCriticalManaged, isManagedBySender, isSentBy } from '../commands/managed-instances.js';
+import {
+  isCriticalManaged,
+  isManagedBySender,
+  isProbeResult,
+  isSentBy,
+} from '../commands/managed-instances.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function requireGrant<Body>(verb: Verb, getResource: (body: Body, root: string) => string) {

@@ -10,6 +10,7 @@ import type { LocalCheck } from '../../../src/agent/registry/service-definition.
 import type { Client } from '../../../src/client/index.js';
 import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
 import type { ProbeTarget } from '../../../src/model/health-check.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import {
   apiService,
   fileService,
@@ -77,7 +78,7 @@ async function startServer() {
   onTestFinished(() => void server.close());
   const { port } = server.address() as AddressInfo;
   const url = `http://127.0.0.1:${port}/`;
-  return { state, port, target: { ...DEFAULT_PROBE_SETTINGS, kind: 'http', url } as const };
+  return { server, state, port, target: { ...DEFAULT_PROBE_SETTINGS, kind: 'http', url } as const };
 }
 
 describe('checks', () => {
@@ -128,6 +129,51 @@ describe('checks', () => {
     await poll(readStates).toEqual([]);
     expect(agent.logs).toMatchObject([{ event: 'agent.registration_ended', reason: 'critical' }]);
     await poll(() => listStateFiles('instances')).toEqual([]);
+  });
+
+  test('an instance that was removed by a timeout returns with a heartbeat, unless it is too late or was deregistered', async () => {
+    await agent.start();
+    const remove = async () => {
+      await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
+      await agent.instances.report(BEAT, PASSING, agent.caller());
+      await agent.time.advance(HOUR_MS);
+      await poll(async () => {
+        await agent.time.advance(1_000);
+        return agent.list();
+      }).toEqual([]);
+      await poll(readStates).toEqual([]);
+    };
+    const beat = () => agent.instances.report(BEAT, PASSING, agent.caller());
+    await remove();
+    await beat();
+    await poll(readStates).toEqual(['UP']);
+    await remove();
+    await agent.instances.deregister(WEB, agent.caller());
+    await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
+    await remove();
+    await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT);
+    await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
+  });
+
+  test('an instance whose port another service has taken is DOWN until it registers again', async () => {
+    const { target, port, server } = await startServer();
+    const web = apiService('web', [probeCheck(target, { intervalMs: 1_000 })], { port });
+    const waitForCheck = (status: string) =>
+      poll(async () => {
+        await agent.time.advance(1_000);
+        return (await read())[0]?.checks?.[0]?.status;
+      }).toBe(status);
+    await agent.start();
+    await agent.instances.register(web, agent.caller());
+    await waitForCheck('passing');
+    await once(server.close(), 'close');
+    await waitForCheck('critical');
+    await client.register('billing', { address: '10.0.0.1', port });
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    await waitForCheck('passing');
+    expect(await readStates()).toEqual(['DOWN']);
+    await agent.instances.register(web, agent.caller());
+    await poll(readStates).toEqual(['UP']);
   });
 
   test('a check can be added and removed, and only a TTL check accepts a report', async () => {

@@ -1,13 +1,18 @@
 /** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import { send, startMembers } from '../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 async function start() {
   const time = new FastForwardClock();
   const timers = vi.spyOn(time, 'after');
-  const consul = await ConsulHarness.start({ time });
+  const consul = await ConsulHarness.start({ time, checks: '127.0.0.1' });
   onTestFinished(() => consul.stop());
   const register = (service: object) => {
     const body = JSON.stringify({ Name: 'web', Port: 1, ...service });
@@ -41,7 +46,7 @@ test.each([
   ['5m', 300_000],
   [undefined, 3_600_000],
 ])(
-  'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and then stays gone',
+  'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and can return only within the suspect timeout',
   async (DeregisterCriticalServiceAfter, afterMs) => {
     const { time, consul, register } = await start();
     const getHealth = async () => (await consul.request('/v1/health/service/web')).body;
@@ -50,9 +55,37 @@ test.each([
     expect(await getHealth()).toMatchObject([{ Checks: [{ Status: 'critical' }] }]);
     await time.advance(15_000);
     expect(await getHealth()).toEqual([]);
-    expect((await consul.put('agent/check/pass/service:web')).status).toBe(500);
+    const pass = async () => (await consul.put('agent/check/pass/service:web')).status;
+    expect(await pass()).toBe(200);
+    expect(await getHealth()).toMatchObject([{ Checks: [{ Status: 'passing' }] }]);
+    await time.advance(afterMs + 15_000 + SUSPECT_TIMEOUT_MS_DEFAULT);
+    expect([await pass(), await getHealth()]).toEqual([500, []]);
   },
 );
+
+test('a probed instance that was removed by a timeout returns, unless its client has deregistered it', async () => {
+  let isHanging = true;
+  const server = createServer((_, response) => isHanging || response.end()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const { time, consul, register } = await start();
+  const HTTP = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const Check = { HTTP, Interval: '5s', Timeout: '100ms', DeregisterCriticalServiceAfter: '1m' };
+  const advanceUntil = (read: () => Promise<unknown>) => {
+    const step = () => time.advance(5_000).then(read);
+    return expect.poll(step, { timeout: WAIT_TIMEOUT_MS, interval: 20 });
+  };
+  const list = async () => (await consul.client.instances('web')).instances;
+  await register({ ID: 'a', Port: 1, Check });
+  await register({ ID: 'b', Port: 2, Check });
+  const hasTimedOut = async () => (await list()).map(({ checks }) => checks![0]!.timedOut);
+  await expect.poll(hasTimedOut, { timeout: WAIT_TIMEOUT_MS }).toEqual([true, true]);
+  await advanceUntil(list).toEqual([]);
+  expect((await consul.put('agent/service/deregister/b')).status).toBe(200);
+  isHanging = false;
+  await advanceUntil(list).toMatchObject([{ port: 1, state: 'UP' }]);
+  expect(await consul.client.admin.suspects('web')).toEqual([]);
+});
 
 test('after a missed TTL and a change of leader, another member accepts the heartbeat', async () => {
   const { time, listeners, advanceUntil, stopLeader } = await startMembers(3);

@@ -68,11 +68,13 @@ class Cluster {
       report: async (_, report) => {
         const body = { kind: 'reportCheck', ...TARGET, ...report } as const;
         const sender = { ...body, session: 0, epoch: 0, seq: 0, ackedSeq: 0, identities: [] };
-        if (this.driver.tree.previewManaged(body, sender as never, 0).type !== 'changed') return;
+        if (this.driver.tree.previewManaged(body, sender as never, 0).type !== 'changed')
+          return undefined;
         this.driver.execute(body);
         this.phase.writes++;
         this.phase.statuses.add(this.check.status);
         this.#notify();
+        return undefined;
       },
     });
   }

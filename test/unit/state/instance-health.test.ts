@@ -165,7 +165,7 @@ describe('the extension', () => {
   it('survives a write to the node and a transaction that is rolled back', () => {
     const driver = withManaged('x');
     const { extension } = driver.tree.get(A)!;
-    driver.execute(set(A, '{"address":"h","port":1}'));
+    driver.execute(set(A, '{"address":"10.0.0.1","port":8080}'));
     const digest = driver.tree.digest();
     const operations = [remove(A), create(A), remove('/missing')];
     expect(driver.executeForCode({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');

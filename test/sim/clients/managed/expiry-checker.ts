@@ -108,14 +108,18 @@ export class CheckExpiryChecker implements StepCheck {
   }
 
   #checkPresence({ path, acknowledged, leftMs }: ServerRecord, changes: readonly Change[]): void {
-    const { problem } = this.#cluster;
-    const removal = changes.find(({ type }) => type === 'deleted');
+    const { problem, world } = this.#cluster;
+    const last = changes.at(-1);
     if (acknowledged.length > 0 && changes.length === 0)
       problem(`C1: the acknowledged registration of ${path} is not in the log`);
-    if (leftMs !== undefined && (removal?.atMs ?? Infinity) > leftMs)
+    if (leftMs !== undefined && (last?.type !== 'deleted' || last.atMs > leftMs))
       problem(`HC6: ${path} is still registered after its deregistration was acknowledged`);
-    if (removal !== undefined && removal !== changes.at(-1))
-      problem(`HC6: ${path} came back after it was deregistered`);
+    for (const removal of changes.filter(
+      (change) => change.type === 'deleted' && change !== last,
+    )) {
+      if (removal.action === 'deregister' && removal.isTimedOut) world.count('checks: returns');
+      else problem(`HC6: ${path} came back after it was deregistered`);
+    }
   }
 
   /** Checks the time from the server's last report until its check timed out. */
@@ -165,7 +169,8 @@ function toChange(event: TreeEvent, entry: AppliedEntry): Change {
 
 /** Returns since when the check has been critical after these changes, or undefined if it is not. */
 function findCriticalSince(changes: readonly Change[]): number | undefined {
-  return changes[changes.findLastIndex(({ isCritical }) => !isCritical) + 1]?.atMs;
+  const wasAbsentOrPassing = ({ type, isCritical }: Change) => type === 'deleted' || !isCritical;
+  return changes[changes.findLastIndex(wasAbsentOrPassing) + 1]?.atMs;
 }
 
 /** Returns whether `elapsedMs` is less than `durationMs` even on the fastest clock. */
