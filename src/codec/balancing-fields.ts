@@ -43,6 +43,8 @@ export const EXPECTED_FIELD = 'expected';
  * milliseconds. A value of 0 removes such instances immediately.
  */
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
+/** If on, instances that fail their checks are served while too few are healthy. Default: off. */
+export const FAIL_OPEN_FIELD = 'failOpen';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
  * The fields of a traffic split: the new version's tag, its percentage of users, and the hash seed
@@ -146,6 +148,7 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
     (value) => (value === OFF ? undefined : createRangeValidator(BOUNDED_LOAD_RANGE)(value)),
   ],
   ['failover', validateFailover],
+  [FAIL_OPEN_FIELD, validateOnOff],
   [SUSPECT_TIMEOUT_FIELD, createRangeValidator(SUSPECT_TIMEOUT_RANGE)],
   ['subset', (value) => (value === '0' || isCount(value) ? undefined : SUBSET_REQUIREMENT)],
   [EXPECTED_FIELD, (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`)],
@@ -192,7 +195,7 @@ export function listEditableFields(): EditableField[] {
     .filter(([name]) => !/^(split|rollout)\./.test(name))
     .map(([name, validate]) => {
       const [prefix = '', key = name] = name.split('.');
-      const isGeneral = name === EXPECTED_FIELD || name === SUSPECT_TIMEOUT_FIELD;
+      const isGeneral = [EXPECTED_FIELD, SUSPECT_TIMEOUT_FIELD, FAIL_OPEN_FIELD].includes(name);
       const group = isGeneral ? '' : prefix in groups ? prefix : 'root';
       const fallback = groups[group]![key]?.[0];
       return {

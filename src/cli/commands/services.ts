@@ -8,8 +8,11 @@ import { parseRollout } from '../../catalog/rollout.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
+  FAIL_OPEN_FIELD,
   getExpectedCount,
   getSuspectTimeoutMs,
+  OFF,
+  ON,
   SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
 import { getDisplayState } from '../../format/addresses-and-ids.js';
@@ -158,6 +161,11 @@ function addSet(group: Command): void {
       parseSuspectTimeout,
     )
     .option(
+      '--fail-open <on|off>',
+      'serve instances that fail their checks while none is healthy, or fewer than --minimum-healthy; default: off',
+      parseOnOff,
+    )
+    .option(
       '--expect <instances>',
       'expected number of UP instances; with fewer, the service is degraded; 0 unsets it',
       parseCount,
@@ -175,6 +183,7 @@ function addSet(group: Command): void {
     .examples([
       ['web --minimum-healthy 50%', 'serve suspects while fewer than half are healthy'],
       ['web --suspect-timeout 0', 'never serve an instance that timed out'],
+      ['web --fail-open on', 'keep serving when a shared database makes all checks fail'],
       ['web --expect 10', 'with nine UP, `rollcall status` reports one as missing'],
       ['web --field breaker.openMs=1000 --field x-owner=ann', 'applies to all callers'],
       ['web --policy p2c --if-version 3', 'only if the settings are still at version 3'],
@@ -182,12 +191,12 @@ function addSet(group: Command): void {
 }
 
 async function runSet(client: api.Client, service: string, options: SetOptions): Promise<void> {
-  const { policy, minimumHealthy, suspectTimeout, expect, field, unset } = options;
-  const flags = [policy, minimumHealthy, suspectTimeout, expect, field, unset];
+  const { policy, minimumHealthy, suspectTimeout, failOpen, expect, field, unset } = options;
+  const flags = [policy, minimumHealthy, suspectTimeout, failOpen, expect, field, unset];
   if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --expect, --field or --unset',
+      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --expect, --field or --unset',
     );
   }
   const currentService = await client.admin.service(service);
@@ -247,6 +256,11 @@ function parsePercent(text: string): number {
   const percent = /^\d{1,3}%?$/.test(text) ? Number.parseInt(text, 10) : PERCENT_MAX + 1;
   if (percent <= PERCENT_MAX) return percent;
   throw new InvalidArgumentError('Expected 0% to 100%.');
+}
+
+function parseOnOff(text: string): string {
+  if (text === ON || text === OFF) return text;
+  throw new InvalidArgumentError(`Expected ${ON} or ${OFF}.`);
 }
 
 function parseSuspectTimeout(text: string): number {
@@ -378,6 +392,7 @@ interface SettingsFlags {
    * it at once.
    */
   readonly suspectTimeout?: number;
+  readonly failOpen?: string;
   /** Expected number of UP instances. 0 removes the setting. */
   readonly expect?: number;
   readonly field?: Readonly<Record<string, string>>;
@@ -389,6 +404,8 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
+  if (flags.failOpen === OFF) delete fields[FAIL_OPEN_FIELD];
+  else if (flags.failOpen === ON) fields[FAIL_OPEN_FIELD] = ON;
   if (flags.suspectTimeout !== undefined)
     fields[SUSPECT_TIMEOUT_FIELD] = String(flags.suspectTimeout);
   return {
@@ -403,11 +420,12 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
  * they set nothing.
  */
 export function formatUndoCommand(service: string, flags: SettingsFlags): string | undefined {
-  const { policy, minimumHealthy, suspectTimeout, expect, field } = flags;
+  const { policy, minimumHealthy, suspectTimeout, failOpen, expect, field } = flags;
   const undoFlags = [
     ...(policy ? ['--policy ""'] : []),
     ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
     ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
+    ...(failOpen === ON ? [`--fail-open ${OFF}`] : []),
     ...(expect ? ['--expect 0'] : []),
     ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
   ];
@@ -418,6 +436,8 @@ export function formatUndoCommand(service: string, flags: SettingsFlags): string
 
 const describePolicy = (policy: string): string => policy || 'chosen by each caller';
 const describeMinimum = (percent: number): string => (percent === 0 ? 'none' : `${percent}%`);
+
+const describeFailOpen = ({ fields }: Settings): string => fields[FAIL_OPEN_FIELD] ?? OFF;
 
 function describeSuspectTimeout({ fields }: Settings): string {
   const ms = getSuspectTimeoutMs(fields);
@@ -442,11 +462,13 @@ export function describeDifference(oldSettings: Settings, newSettings: Settings)
       describeSuspectTimeout(oldSettings),
       describeSuspectTimeout(newSettings),
     ),
+    diffLine('fail open', describeFailOpen(oldSettings), describeFailOpen(newSettings)),
     diffLine('expected instances', formatExpected(oldSettings), formatExpected(newSettings)),
   ];
   const keys = new Set([...Object.keys(oldSettings.fields), ...Object.keys(newSettings.fields)]);
   keys.delete(EXPECTED_FIELD);
   keys.delete(SUSPECT_TIMEOUT_FIELD);
+  keys.delete(FAIL_OPEN_FIELD);
   for (const key of [...keys].sort()) {
     lines.push(
       diffLine(

@@ -5,10 +5,12 @@
  */
 import type { ApplyContext } from '../apply-context.js';
 import { annotateReusedAddresses } from './address-reuse.js';
+import { annotateFailOpen } from './fail-open.js';
 
 /** The rules in order. Each sees the annotations and the events of those before it. */
 const RULES: readonly ((context: ApplyContext) => void)[] = [
   annotateReusedAddresses,
+  annotateFailOpen,
 ];
 
 export function updateAnnotations(context: ApplyContext): void {

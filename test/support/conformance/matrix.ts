@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
+import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
@@ -177,6 +177,7 @@ async function applySituations(
         ? {}
         : toSplitFields({ tag: 'version', value: 'new', weight: split, seed: 's' });
     if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT_FIELD] = String(suspectTimeoutMs);
+    if (situation.failOpen) fields[FAIL_OPEN_FIELD] = ON;
     await client.admin.setService(service, { minimumHealthy, fields });
     for (const [id, update] of Object.entries(updates))
       await register(listeners, situation, id, update);

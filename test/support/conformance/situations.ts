@@ -30,6 +30,7 @@ export interface Situation {
   readonly split?: number;
   readonly minimumHealthy?: number;
   readonly suspectTimeoutMs?: number;
+  readonly failOpen?: true;
   /** Instances that register again with the given fields. */
   readonly updates?: Readonly<Record<string, InstanceUpdate>>;
   /**
@@ -72,6 +73,7 @@ const ZERO = { weight: 0 };
 const withChecks = (...statuses: string[]): InstanceUpdate => ({
   checks: statuses.map((status, i) => ({ id: `check-${i}`, status })),
 });
+const FAILING = withChecks('critical');
 
 // biome-ignore format: one row for each situation
 export const SITUATIONS: readonly Situation[] = [
@@ -98,6 +100,10 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'maintenance ended', instances: ABC, managed: { c: ['beginMaintenance', 'endMaintenance'] }, shares: THIRDS },
   { name: 'maintenance ended while a check fails', instances: ABC, managed: { c: ['beginMaintenance', 'failCheck', 'endMaintenance'] }, shares: HALVES },
   { name: 'split at 100, new side with a failing check', instances: ABX, split: 100, updates: { x: withChecks('critical') }, shares: HALVES },
+  { name: 'failing open, all with a failing check', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, managed: { c: ['failCheck'] }, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
+  { name: 'failing open, one healthy', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, shares: { c: 100 } },
+  { name: 'failing open, below the minimum healthy', instances: ABC, failOpen: true, minimumHealthy: 50, updates: { a: FAILING, b: FAILING }, shares: THIRDS, suspects: AB, withoutSuspects: ABC },
+  { name: 'failing open, one drained and one in maintenance', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, managed: { c: ['failCheck', 'beginMaintenance'] }, drained: ['b'], shares: { a: 100 }, suspects: ['a'], withoutSuspects: ['a'] },
 
   { name: 'split at 0', instances: ABX, split: 0, shares: HALVES },
   { name: 'split at 5', instances: ABX, split: 5, shares: { a: 47.5, b: 47.5, x: 5 }, unweighted: AB },

@@ -38,6 +38,7 @@ const GROUP_TITLES: Readonly<Record<string, string>> = {
 const DESCRIPTIONS: Texts = {
   expected: 'instances that should be UP; ',
   suspectTimeoutMs: 'how long a timed-out instance stays a suspect; ',
+  failOpen: 'serve instances that fail their checks while too few are healthy; ',
 };
 
 const BASIC_CONTROLS: readonly Control[] = [

@@ -1,0 +1,110 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { propertyRuns } from '../../support/runner/property-runs.js';
+import { Driver, INSTANCE_A, rev } from '../../support/state/driver.js';
+import {
+  A,
+  expireCheck,
+  managed,
+  readInstance,
+  reload,
+  report,
+  setMaintenance,
+  ttlCheck,
+} from '../../support/state/managed.js';
+
+const IDS = ['a', 'b', 'c', 'd'];
+
+function setFailOpen(failOpen: string, minimumHealthy = 0): CommandBody {
+  const data = encodeSettings({ policy: '', minimumHealthy, fields: { failOpen } });
+  return { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' };
+}
+
+const join = (id: string) =>
+  managed(id, { checks: [ttlCheck('c')] }, { port: 1 + IDS.indexOf(id) });
+const override = (id: string, action: 'drain' | 'lift') =>
+  ({ kind: 'setOverride', ...INSTANCE_A, id, action, until: 0, force: true }) as CommandBody;
+
+const anyId = fc.constantFrom(...IDS);
+const anyCommand: fc.Arbitrary<CommandBody> = fc.oneof(
+  {
+    weight: 6,
+    arbitrary: anyId.chain((id) =>
+      fc.constantFrom(
+        { ...report('c', 'passing'), id },
+        { ...report('c', 'critical'), id },
+        { ...report('c', 'critical'), id },
+        { ...report('c', 'critical', { connectFailed: true }), id },
+      ),
+    ),
+  },
+  {
+    weight: 2,
+    arbitrary: anyId.chain((id) =>
+      fc.constantFrom<CommandBody>(
+        join(id),
+        override(id, 'drain'),
+        override(id, 'lift'),
+        { ...setMaintenance('disk'), id },
+        { ...setMaintenance(undefined), id },
+        { kind: 'deregister', ...INSTANCE_A, id, incarnation: rev(0) },
+      ),
+    ),
+  },
+  fc.constantFrom(setFailOpen('on'), setFailOpen('on', 50), setFailOpen('off')),
+);
+
+/** Applies the documented rule to the instances' checks, without their state or annotations. */
+function listExpected(driver: Driver): string[] {
+  const { minimumHealthy, fields } = driver.tree.settings('web')!.settings;
+  const eligible = IDS.flatMap((id) => readInstance(driver, id) ?? []).filter(
+    ({ overridden, maintenance }) => !overridden && maintenance === undefined,
+  );
+  const select = (status: string, connectFailed?: true) =>
+    eligible
+      .filter(
+        ({ checks }) =>
+          checks![0]!.status === status && checks![0]!.connectFailed === connectFailed,
+      )
+      .map(({ id }) => id);
+  const [healthy, failing] = [select('passing'), select('critical')];
+  if (fields.failOpen !== 'on') return healthy;
+  if (healthy.length + failing.length === 0) return select('critical', true);
+  const share = (100 * healthy.length) / (healthy.length + failing.length);
+  return share === 0 || share < minimumHealthy ? [...healthy, ...failing].sort() : healthy;
+}
+
+test('the served instances follow the rule, with one event each, also on a member that restarts', () => {
+  fc.assert(
+    fc.property(
+      fc.array(anyCommand, { maxLength: 30, size: 'max' }),
+      fc.nat(30),
+      (commands, restartAt) => {
+        const [driver, other] = [new Driver(), new Driver()];
+        for (const [i, body] of [setFailOpen('on'), ...IDS.map(join), ...commands].entries()) {
+          if (i === restartAt) other.tree = reload(other.tree);
+          const [paths, otherPaths] = [driver, other].map((member) =>
+            member.apply(body).events.map(({ path }) => path),
+          );
+          expect([otherPaths, other.tree.digest()]).toEqual([
+            [...new Set(paths)],
+            driver.tree.digest(),
+          ]);
+          const served = IDS.filter((id) => readInstance(driver, id)?.state === 'UP');
+          expect(served).toEqual(listExpected(driver));
+        }
+      },
+    ),
+    { numRuns: propertyRuns(100) },
+  );
+});
+
+test('an instance that fails open is a suspect, and is not deregistered for its check', () => {
+  const driver = new Driver();
+  for (const body of [setFailOpen('on'), join('a'), report('c', 'critical')]) driver.execute(body);
+  driver.execute(expireCheck(driver, 'c', 'deregister'));
+  expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
+  expect(driver.tree.extensions.timedChecksAt(A)).toMatchObject([{ deregisterAfterMs: 0 }]);
+});
