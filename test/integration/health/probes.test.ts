@@ -327,7 +327,7 @@ describe('gRPC probe', () => {
 
   it('a gRPC probe sees a recovered server immediately, without reconnect backoff', async () => {
     const port = await findClosedPort();
-    for (let i = 0; i < 3; i++) expect(await runProbe(target(port))).toBe('connection failed');
+    for (let i = 0; i < 3; i++) expect(await runProbe(target(port))).toBe('connection refused');
     await startGrpcServer(new HealthImplementation({ '': 'SERVING' }), port);
     expect(await runProbe(target(port))).toBeUndefined();
   });

@@ -42,7 +42,9 @@ export function applyToCatalog(
   });
   const instance = {
     ...register,
+    checks: (register.checks ?? []).map((check) => ({ ...check, probers: [] })),
     maintenance: [],
+    annotations: {},
     revision,
     createRevision: revision,
     incarnation: revision,
